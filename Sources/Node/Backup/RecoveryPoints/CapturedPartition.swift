@@ -6,6 +6,7 @@ import NodeCore
 import ObjectStorage
 import Partitions
 import Platform
+import ShareDelivery
 
 /// A partition at a cut, as the node that believed to lead it saw it.
 struct CapturedPartition: Sendable {
@@ -15,6 +16,7 @@ struct CapturedPartition: Sendable {
     let state: PartitionManifest.Capture
     let extents: [RemoteExtent]
     let objectsInFlight: [ObjectName]
+    let jobs: CapturedJobs?
 
     /// The objects that the partition may still name; it never names another that existed then.
     var liveObjects: [ObjectName] { extents.compactMap { $0.content?.object } + objectsInFlight }
@@ -35,7 +37,7 @@ struct ShardCut: Sendable {
     func captureLedPartitions(on shard: isolated PartitionShard) -> [CapturedPartition] {
         shard.partitions.values.sorted { $0.groupID < $1.groupID }.compactMap { partition in
             guard !partition.isInternal, let epoch = partition.leaderEpoch else { return nil }
-            return capture(partition, in: epoch)
+            return capture(partition, in: epoch, on: shard)
         }
     }
 
@@ -48,11 +50,15 @@ struct ShardCut: Sendable {
     ) -> [CapturedPartition] {
         captures.map {
             $0.partition.configuration.holdsSchemas && $0.isStillLed
-                ? capture($0.partition, in: $0.epoch) : $0
+                ? capture($0.partition, in: $0.epoch, on: shard) : $0
         }
     }
 
-    private func capture(_ partition: Partition, in epoch: Int32) -> CapturedPartition {
+    private func capture(
+        _ partition: Partition,
+        in epoch: Int32,
+        on shard: isolated PartitionShard
+    ) -> CapturedPartition {
         let state = PartitionManifest.Capture(of: partition.log, isUploading: partition.isUploading)
         maintenance.cleaner.hold(state, of: partition)
         return CapturedPartition(
@@ -60,7 +66,8 @@ struct ShardCut: Sendable {
             epoch: epoch,
             state: state,
             extents: partition.log.remote.extents,
-            objectsInFlight: maintenance.objectsInFlight(of: partition)
+            objectsInFlight: maintenance.objectsInFlight(of: partition),
+            jobs: state.isUploading ? CapturedJobs(in: partition, on: shard) : nil
         )
     }
 
@@ -103,6 +110,7 @@ struct ShardCut: Sendable {
         let now = shard.environment.clusterClock.now
         return captures.compactMap { capture in
             let partition = capture.partition
+            guard capture.jobs?.areKept(in: partition.log) != false else { return nil }
             return PartitionManifest(capture.state, of: partition.log, now: now).map {
                 .init(topicID: partition.topicID, index: partition.id.partition, manifest: $0)
             }

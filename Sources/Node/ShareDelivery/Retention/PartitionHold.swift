@@ -44,7 +44,10 @@ final class PartitionHold: @unchecked Sendable {
         let before: Int64
     }
 
+    private struct Capture { weak var jobs: CapturedJobs? }
+
     let partition: Partition
+    private var captures: [Capture] = []
     private let configurations: ShareConfigurations
     private var releases: [String: Release] = [:]
     /// No group holds anything below it: the disk was full.
@@ -74,6 +77,15 @@ final class PartitionHold: @unchecked Sendable {
             first = max(first, release.before)
         }
         return progress.firstUnsettled(from: first)
+    }
+
+    func keep(_ jobs: CapturedJobs) {
+        captures = captures.filter { $0.jobs != nil } + [Capture(jobs: jobs)]
+    }
+
+    /// The first offset, at or after `offset`, that a recovery point in the making needs.
+    func firstCaptured(from offset: Int64) -> Int64 {
+        max(offset, droppedBefore, captures.reduce(.max) { min($0, $1.jobs?.first ?? .max) })
     }
 
     func release(_ held: HeldGroup, before offset: Int64) {

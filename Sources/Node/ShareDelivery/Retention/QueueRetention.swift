@@ -62,7 +62,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let hold = hold(of: partition)
         let limit = mayLag ? max(offset.rawValue, hold.caughtUpBefore) : .max
         return Offset(
-            groups.reduce(limit) {
+            groups.reduce(min(limit, hold.firstCaptured(from: offset.rawValue))) {
                 min($0, hold.firstHeld(by: $1.key, $1.value, from: offset.rawValue))
             }
         )
@@ -73,6 +73,13 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         if PlantedMistake.inForce == .compactionIgnoresJobs { return Offset(.max) }
         #endif
         let start = partition.log.logStartOffset.rawValue
+        let captured = holds[partition.groupID]?.firstCaptured(from: start) ?? .max
+        return min(Offset(captured), firstJob(in: partition, by: image))
+    }
+
+    /// The first offset that a group with queue settings holds now.
+    func firstJob(in partition: Partition, by image: MetadataImage) -> Offset {
+        let start = partition.log.logStartOffset.rawValue
         var first = Int64.max
         for (group, progress) in partition.log.shares.groups
         where context.configurations.resolve(group, in: image).usesQueueSettings {
@@ -80,6 +87,8 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         }
         return Offset(first)
     }
+
+    func keep(_ jobs: CapturedJobs, in partition: Partition) { hold(of: partition).keep(jobs) }
 
     func lacksNeededRecords(_ partition: Partition) -> Bool {
         partition.log.shares.groups.contains { group, progress in

@@ -23,5 +23,7 @@ extension PlantedMistake {
     package static let compactionIgnoresJobs = Self()
     /// At the bound, the segment goes while the letters of its jobs are still owed.
     package static let holdEndsBeforeLetter = Self()
+    /// Jobs that are settled while a recovery point is written may be removed before it has them.
+    package static let capturedJobsNotKept = Self()
 }
 #endif

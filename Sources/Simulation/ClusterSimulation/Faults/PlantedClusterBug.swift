@@ -117,6 +117,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case followerIgnoresJobs = "follower-ignores-jobs"
     case compactionIgnoresJobs = "compaction-ignores-jobs"
     case holdEndsBeforeLetter = "hold-ends-before-letter"
+    case capturedJobsNotKept = "captured-jobs-not-kept"
     case oversizedLetterDropped = "oversized-letter-dropped"
     case deferredRecordsForgotten = "deferred-records-forgotten"
     case deferredKeyIgnored = "deferred-key-ignored"
@@ -275,6 +276,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .followerIgnoresJobs: .followerIgnoresJobs
         case .compactionIgnoresJobs: .compactionIgnoresJobs
         case .holdEndsBeforeLetter: .holdEndsBeforeLetter
+        case .capturedJobsNotKept: .capturedJobsNotKept
         case .oversizedLetterDropped: .oversizedLetterDropped
         case .deferredRecordsForgotten: .deferredRecordsForgotten
         case .deferredKeyIgnored: .deferredKeyIgnored
