@@ -16,7 +16,7 @@ import share_groups
 from cluster import SECONDS, eventually
 from command import Chronik
 from links import Site, values
-from share_groups import share_consumer, work
+from share_groups import RELEASE, acknowledge, receive, share_consumer, work
 from tiering import KIB, MIB, destroy, take_point, tiered, wait_until_only_remote
 
 MINUTE, HOUR = 60_000, 3_600_000
@@ -166,6 +166,21 @@ def test_at_the_bound_jobs_become_letters_with_their_copy_before_they_go(cluster
     eventually(lambda: queues.warnings() == "", "the warning ends")
 
 
+def test_a_longer_extension_stops_the_letters(cluster_factory):
+    site, queues = start(cluster_factory)
+    queues.create_topic("dlq.jobs", share_groups.DEAD_LETTER_TOPIC)
+    queues.create("jobs", SHORT, LETTERS | ORDERED)
+    queues.add("jobs", JOBS[:2], key="k")
+    with share_consumer(site.bootstrap, "jobs", "jobs") as worker:
+        locked = receive(worker)
+        queues.configure("--group", "jobs", {EXTENSION: MINUTE})
+        eventually(lambda: values(site.read("dlq.jobs")) == JOBS[1:2], "the idle job is a letter")
+        queues.configure("--group", "jobs", {EXTENSION: 24 * HOUR})
+        assert acknowledge(worker, locked, lambda _: RELEASE) == []
+        assert [job.value() for job, _ in work(worker, 1)] == JOBS[:1]
+    assert values(site.read("dlq.jobs")) == JOBS[1:2]
+
+
 def test_the_bound_without_letters_and_an_explicit_deletion_are_counted(cluster_factory):
     _, queues = start(cluster_factory)
     for name in "abandoned", "deleted":
@@ -189,7 +204,7 @@ def test_below_feature_level_4_overdue_jobs_wait_for_their_letters(cluster_facto
     queues.create_topic("dlq.jobs", share_groups.DEAD_LETTER_TOPIC)
     queues.create("jobs", SHORT, LETTERS)
     queues.add("jobs", age=100 * 24 * HOUR)
-    queues.wait_warning("need feature level 4")
+    queues.wait_warning("finalize feature level 4")
     queues.see_retention_pass("plain")
     assert queues.starts("jobs") == [0] and site.read("dlq.jobs") == []
 
@@ -279,8 +294,8 @@ def test_a_mirror_follows_a_source_that_holds_and_holds_after_its_promotion(clus
     assert mirror.take("jobs", len(JOBS)) == JOBS
 
 
-def start_cramped(cluster_factory, count, group_config):
-    """Holds 24 MiB of jobs; the first node has a disk of 128 MiB, of which 32 are its reserve."""
+def start_cramped(cluster_factory, count, group_config, topic_config=SHORT, jobs=None):
+    """The first node has a disk of 128 MiB, of which 32 are its reserve."""
     settings = ["wal.total.bytes=8MiB", "wal.file.bytes=1MiB", "log.segment.bytes=1MiB"]
     site = Site(cluster_factory, *SETTINGS, *settings, count=count)
     node = site.cluster.node(1)
@@ -290,8 +305,8 @@ def start_cramped(cluster_factory, count, group_config):
     node.wrapper = ["unshare", "--mount", "sh", "-c", script, str(node.data_dir)]
     queues = Queues(site.start().cluster)
     queues.create_topic("dlq.jobs", share_groups.DEAD_LETTER_TOPIC)
-    queues.create("jobs", SHORT, LETTERS | group_config)
-    queues.add("jobs", large_jobs(96))
+    queues.create("jobs", topic_config, LETTERS | group_config)
+    queues.add("jobs", jobs or large_jobs(96))
     return site, queues, node
 
 
@@ -303,18 +318,20 @@ def leave_free(node, size):
             ballast.write(bytes(256 * KIB))
 
 
+def lead_elsewhere(cluster):
+    def leads():
+        cluster.wait_leader("jobs").transfer("jobs", 0, cluster.node(2))
+        return cluster.wait_leader("jobs") is cluster.node(2)
+
+    eventually(leads, "a node with a large disk leads")
+
+
 def test_a_follower_that_is_short_of_space_has_its_leader_write_letters(
     cluster_factory, needs_namespace
 ):
     without_copies = {"errors.deadletterqueue.copy.record.enable": "false"}
     site, queues, cramped = start_cramped(cluster_factory, 3, without_copies)
-    cluster, leader = site.cluster, site.cluster.node(2)
-
-    def leads():
-        cluster.wait_leader("jobs").transfer("jobs", 0, leader)
-        return cluster.wait_leader("jobs") is leader
-
-    eventually(leads, "a node with a large disk leads")
+    lead_elsewhere(site.cluster)
     leave_free(cramped, 15 * MIB)
     first = eventually(lambda: queues.starts("jobs")[0], "the follower frees space")
     offsets = {int(dict(one.headers)["__dlq.errors.offset"]) for one in site.read("dlq.jobs")}
@@ -339,3 +356,34 @@ def test_a_full_disk_ends_the_hold_of_a_group_whose_letters_fail(cluster_factory
     assert first < 48 and "drops unsettled jobs" in node.log()
     filler.purge()
     eventually(lambda: site.refusal("plain") is None, "produces are accepted")
+
+
+def test_no_letters_are_written_that_would_fill_the_disk(cluster_factory, needs_namespace):
+    site, queues, node = start_cramped(cluster_factory, 1, {}, jobs=[b"small"] * 60_000)
+    leave_free(node, 15 * MIB)
+    queues.wait_warning("the disk is almost full")
+    queues.see_retention_pass("plain")
+    assert queues.starts("jobs") == [0] and site.read("dlq.jobs") == []
+
+
+def test_a_follower_that_dropped_jobs_does_not_keep_the_lead(cluster_factory, needs_namespace):
+    site, queues, cramped = start_cramped(cluster_factory, 3, {}, {"retention.bytes": MIB})
+    queues.configure("--topic", "dlq.jobs", {"errors.deadletterqueue.group.enable": "false"})
+    lead_elsewhere(site.cluster)
+    queues.create_topic("filler", {})
+    leave_free(cramped, 0)
+    queues.add("filler", large_jobs(32))
+    eventually(lambda: queues.starts("jobs")[0], "the follower drops jobs")
+    os.remove(f"/proc/{cramped.process.pid}/root{cramped.data_dir}/ballast")
+    site.wait_healthy()
+    queues.see_retention_pass("plain")
+
+    epoch = site.cluster.node(2).named_leader("jobs")[1]
+    site.cluster.wait_leader("jobs").transfer("jobs", 0, cramped)
+
+    def has_handed_over():
+        leader, later = site.cluster.node(2).named_leader("jobs") or (1, 0)
+        return leader != 1 and later >= epoch + 2
+
+    eventually(has_handed_over, "a replica with all jobs leads again")
+    queues.wait_expired("jobs", 0)
