@@ -183,6 +183,21 @@ def test_a_topic_that_comes_later_gets_no_letter_and_keeps_its_job(site, tmp_pat
     eventually(lambda: letters(node) == ["first"], "the letter is written", SECONDS)
 
 
+def test_an_expired_job_is_never_copied_without_read(site, tmp_path):  # noqa: F811
+    node = site("east", *OPTIONS, "log.retention.check.interval.ms=200")
+    root = node.chronik
+    _, ops = add_operator(node, tmp_path)
+    root.run("topic", "create", "dlq.jobs", *TAKES_LETTERS)
+    root.run("topic", "create", "jobs", "--config", "retention.ms=500")
+    configure(ops, f"{TARGET}=dlq.jobs", "share.retention.extension.ms=0")
+    start_in(root, "jobs")
+    root.run("produce", "jobs", input="first\n")
+    wait_for(root, "dead_letters", "those of expired jobs need Read")
+    assert letters(node) == []
+    configure(root, f"{TARGET}=dlq.jobs")
+    eventually(lambda: letters(node) == ["first"], "the letter is written", SECONDS)
+
+
 def test_a_link_does_not_vouch_for_the_dead_letter_topic_that_it_copies(site):  # noqa: F811
     east, west = site("east"), site("west")
     create_queue(east)

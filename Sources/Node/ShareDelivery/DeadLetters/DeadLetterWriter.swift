@@ -75,7 +75,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     /// - Returns: The updates that settle the first of the records.
-    private func archive(_ ranges: [ShareUpdate]) async throws(ShareError) -> [ShareUpdate] {
+    private func archive(_ owed: [ShareUpdate]) async throws(ShareError) -> [ShareUpdate] {
         guard let sink = context.deadLetters else { throw ShareError(.notLeaderOrFollower) }
         var configuration = context.configurations[owner.group]
         if configuration.deadLetterTopic == nil {
@@ -86,7 +86,7 @@ final class DeadLetterWriter: @unchecked Sendable {
             configuration = context.configurations.resolve(owner.group, in: image)
         }
         guard let topic = configuration.deadLetterTopic else {
-            return ranges.map {
+            return owed.map {
                 guard case .archiving(_, .expired) = $0.outcome else {
                     return ShareUpdate($0.offsets, .discarded)
                 }
@@ -94,8 +94,9 @@ final class DeadLetterWriter: @unchecked Sendable {
             }
         }
         let source = owner.partition.id
-        try DeadLetterAccess(sink.metadata.authorizer).check(
-            owner.group,
+        let ranges = try DeadLetterAccess(sink.metadata.authorizer).allowed(
+            owed,
+            of: owner.group,
             from: source.topic,
             to: topic
         )

@@ -16,17 +16,34 @@ struct DeadLetterAccess: Sendable {
 
     init(_ authorizer: Authorizer) { self.authorizer = authorizer }
 
-    /// Throws if the cluster demands Read, and letters from `source` to `target` lack it.
-    func check(_ group: String, from source: String, to target: String) throws(ShareError) {
+    /// Those of the owed letters from `source` to `target` that may be written; throws if none may.
+    ///
+    /// Expired jobs always need Read: unlike rejected ones, they take no worker who has it.
+    func allowed(
+        _ owed: [ShareUpdate],
+        of group: String,
+        from source: String,
+        to target: String
+    ) throws(ShareError) -> [ShareUpdate] {
+        guard authorizer.enforcesAcls else { return owed }
         let image = authorizer.published.current
-        guard image.deadLettersRequireRead, authorizer.enforcesAcls else { return }
         guard image.deadLetterTopic(of: group) == target else {
             throw ShareError(.requestTimedOut, "the group's dead-letter topic has just changed")
         }
-        guard let reason = lack(of: group, on: source, in: image) else { return }
+        guard let reason = lack(of: group, on: source, in: image) else { return owed }
+        guard !image.deadLettersRequireRead else {
+            throw ShareError(
+                .topicAuthorizationFailed,
+                "\(DeadLetterKeys.requireReadName) is true, and \(reason)"
+            )
+        }
+        let delivered = owed.filter {
+            if case .archiving(_, .expired) = $0.outcome { false } else { true }
+        }
+        guard delivered.isEmpty else { return delivered }
         throw ShareError(
             .topicAuthorizationFailed,
-            "\(DeadLetterKeys.requireReadName) is true, and \(reason)"
+            "those of expired jobs need Read, and \(reason)"
         )
     }
 
