@@ -167,15 +167,15 @@ struct HeldJobs {
         return end
     }
 
-    /// Brings the bounds of the queues forward, if their letters fit into `room`, which they then use up.
+    /// Brings the bounds of the queues forward, if their letters fit into `freeBytes`, which they then use up.
     ///
     /// Neither compaction nor a node's own retention ends a job here: its letter would free nothing.
-    mutating func yield(before offset: Int64, room: inout Int) {
+    mutating func yield(before offset: Int64, freeBytes: inout Int) {
         let offset = min(offset, sharedEnd)
         // The segments go only if all groups let them.
         let bytes = groups.reduce(0) { $0 + letterBytes(of: $1, before: offset) }
-        guard offset > offsets.lowerBound.rawValue, bytes <= Double(room) else { return }
-        room -= Int(bytes)
+        guard offset > offsets.lowerBound.rawValue, bytes <= Double(freeBytes) else { return }
+        freeBytes -= Int(bytes)
         shortBefore = max(shortBefore, offset)
         for place in groups.indices where groups[place].policy != .nothing {
             groups[place].bound = max(groups[place].bound, shortBefore)

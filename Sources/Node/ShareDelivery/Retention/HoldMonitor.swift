@@ -124,10 +124,10 @@ final class HoldMonitor: @unchecked Sendable {
         var all = watched.sorted { $0.key < $1.key }.map { HeldJobs($0.value, context) }
         for held in all where held.groups.isEmpty { forget(held.partition) }
         let isShort = isFull || lacksSpace
-        var room = space.free / 2
-        if isShort { freeSpace(in: &all, space, room: &room) }
+        var freeBytes = space.free / 2
+        if isShort { freeSpace(in: &all, space, freeBytes: &freeBytes) }
         for place in all.indices {
-            all[place].yield(before: all[place].requestedBefore, room: &room)
+            all[place].yield(before: all[place].requestedBefore, freeBytes: &freeBytes)
         }
         for held in all { stopArchiving(in: held) }
         let isLow = isShort || space.free < space.reserve
@@ -202,7 +202,7 @@ final class HoldMonitor: @unchecked Sendable {
     /// Has the replicas that hold most yield their oldest segments.
     ///
     /// A letter takes space before its job's is free, so only a part of the free space is at stake.
-    private func freeSpace(in all: inout [HeldJobs], _ space: DiskSpace, room: inout Int) {
+    private func freeSpace(in all: inout [HeldJobs], _ space: DiskSpace, freeBytes: inout Int) {
         let staysFull = staysFull
         // A full disk drops only enough for letters to be written again.
         let bytes =
@@ -222,9 +222,9 @@ final class HoldMonitor: @unchecked Sendable {
             if staysFull || now - (hold.oldest?.since ?? now) < Self.stallTimeout {
                 left -= hold.partition.log.estimatedBytes(of: first..<Offset(end))
             }
-            all[place].yield(before: end, room: &room)
+            all[place].yield(before: end, freeBytes: &freeBytes)
             if all[place].shortBefore == 0 {
-                all[place].yield(before: all[place].end(freeing: 1), room: &room)
+                all[place].yield(before: all[place].end(freeing: 1), freeBytes: &freeBytes)
             }
             if all[place].shortBefore > 0 { SpaceShortageCall.send(for: all[place], context) }
             if staysFull { drop(in: hold, before: end) }
