@@ -162,7 +162,7 @@ def test_a_circle_of_two_groups_ends_and_forged_headers_do_not_end_it(broker, to
     with queues[0].consumer() as one, queues[1].consumer() as other:
         for consumer in (one, other, one):
             ((message, _),) = work(consumer, 1, lambda _: REJECT)
-    assert (message.value(), len(message.headers())) == (b"job", 12)
+    assert (message.value(), len(message.headers())) == (b"job", 3 + 1 + 2 * 6)
     queues[0].wait_settled(2)
     assert (end_offset(broker, first), end_offset(broker, second)) == (2, 1)
     wait_warning(broker, "dead_letter_circle", f"offset 1 of {first}-0")

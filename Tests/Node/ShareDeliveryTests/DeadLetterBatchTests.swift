@@ -239,6 +239,6 @@ import Testing
         let job = batch(["a"], headers: forged)
         #expect(chainLength(["x", "x"], of: job) == 1)
         #expect(chainLength(["jobs", "x", "y"], of: job) == 2)
-        #expect(try letters(in: round(0..<1, of: [job], format()))[0].headers.count == 6)
+        #expect(try letters(in: round(0..<1, of: [job], format()))[0].headers.count == 27)
     }
 }

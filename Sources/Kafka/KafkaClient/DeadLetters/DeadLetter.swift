@@ -40,9 +40,13 @@ package struct DeadLetter: Sendable {
         value: ByteSlice?,
         headers: [Record.Header]
     ) {
-        // A letter that was made of another has the headers of both, and its own last.
+        // A letter that was made of another has the headers of both, and its own last. Those before
+        // a separator are a producer's.
+        let brokers = headers[
+            (headers.lastIndex { $0.key == Self.headerPrefix + "separator" } ?? 0)...
+        ]
         func header(_ name: String) -> String? {
-            headers.last { $0.key == Self.headerPrefix + name }?.value
+            brokers.last { $0.key == Self.headerPrefix + name }?.value
                 .map { String(wireBytes: $0.array) }
         }
         (self.offset, self.timestamp) = (offset, timestamp)

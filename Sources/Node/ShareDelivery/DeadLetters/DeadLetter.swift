@@ -43,6 +43,8 @@ struct DeadLetter {
     }
 
     static let headerPrefix = "__dlq.errors."
+    /// Follows a job's headers if some of them have the prefix.
+    static let separator = headerPrefix + "separator"
     /// Where an incomplete letter has its key and value while old releases may read it.
     static let movedHeaders = [headerPrefix + "key", headerPrefix + "value"]
     static let batchTooLarge = ", and is too large for this topic"

@@ -132,7 +132,7 @@ struct DeadLetterRound: ~Copyable {
         }
     }
 
-    /// A producer's headers with our prefix are dropped, so a letter's history is always true.
+    /// A producer's headers with our prefix are kept before a separator, and never count as history.
     private static func copyHeaders(
         at start: RecordWalker,
         of records: ByteSlice,
@@ -140,16 +140,29 @@ struct DeadLetterRound: ~Copyable {
         to letter: inout DeadLetter
     ) {
         var walker = start
+        var headers: [DeadLetter.Header] = []
+        // A letter has the broker's headers beside so many of its job's.
+        let limit = batch.holdsDeadLetters ? 2 * maxHeaders : maxHeaders
         _ = try? walker.next { name, value in
+            guard headers.count < limit else {
+                return letter.note = "; only its first headers are copied"
+            }
             let key = records[name].withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-            let isMoved = batch.holdsDeadLetters && DeadLetter.movedHeaders.contains(key)
-            if key.utf8.starts(with: DeadLetter.headerPrefix.utf8), !isMoved {
-                guard batch.holdsDeadLetters, letter.history.count < maxHeaders else { return }
-                letter.history.append((key, value.map { records[$0] }))
-            } else if letter.headers.count < maxHeaders {
-                letter.headers.append((key, value.map { records[$0] }))
+            headers.append((key, value.map { records[$0] }))
+        }
+        func hasPrefix(_ header: DeadLetter.Header) -> Bool {
+            header.key.utf8.starts(with: DeadLetter.headerPrefix.utf8)
+        }
+        guard batch.holdsDeadLetters else {
+            if headers.contains(where: hasPrefix) { headers.append((DeadLetter.separator, nil)) }
+            return letter.headers = headers
+        }
+        let first = headers.lastIndex { $0.key == DeadLetter.separator } ?? -1
+        for (place, header) in headers.enumerated() {
+            if place > first, hasPrefix(header), !DeadLetter.movedHeaders.contains(header.key) {
+                letter.history.append(header)
             } else {
-                letter.note = "; only its first headers are copied"
+                letter.headers.append(header)
             }
         }
     }
