@@ -25,9 +25,14 @@ def is_in_first_half(number):
     return (number * 0x9E3779B97F4A7C15 >> 40) % 2 == 0
 
 
+def producer_of(cluster):
+    settings = {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "log_level": 0}
+    return Producer(settings)
+
+
 def fill(cluster):
     now = int(time.time())
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    producer = producer_of(cluster)
     for number in range(JOBS):
         due = 1000 * (now + WEEK + (0 if is_in_first_half(number) else 12 * HOUR)) + number % 1000
         producer.produce(TOPIC, b"%d" % number, b"%d" % number, headers={"due": b"%d" % due})
@@ -36,36 +41,44 @@ def fill(cluster):
     assert producer.flush(SECONDS) == 0
 
 
-def receive(cluster, count):
-    """The values of at least so many jobs, which are accepted."""
-    values, deadline = [], time.monotonic() + SECONDS
+def figures(cluster):
+    samples = cluster.wait_leader(TOPIC).metrics("chronik_share_group_")
+    found = {name.split("_")[3]: value for (name, _), value in samples.items()}
+    return [found.get(name) for name in ("backlog", "waiting")]
+
+
+def receive(cluster, count, left):
+    """The values of at least so many jobs, which are accepted until only `left` are unsettled."""
+    confirmed, in_doubt, deadline = set(), set(), time.monotonic() + SECONDS
     settings = {"share.acknowledgement.mode": "implicit"}
     with share_consumer(cluster.bootstrap, GROUP, TOPIC, settings) as worker:
-        while len(values) < count:
-            assert time.monotonic() < deadline, f"{len(values)} of {count} jobs are delivered"
-            values += [job.value() for job in worker.poll(0.2) if not job.error()]
-        assert not any(worker.commit_sync(SECONDS).values())
-    return values
+        while len(confirmed) + len(in_doubt) < count or (in_doubt and figures(cluster)[0] != left):
+            assert time.monotonic() < deadline, f"{len(confirmed)} of {count} jobs are accepted"
+            if not (values := {job.value() for job in worker.poll(0.2) if not job.error()}):
+                continue
+            assert confirmed.isdisjoint(values)
+            # After a start, the leadership may still move to the preferred replica.
+            if any(worker.commit_sync(SECONDS).values()):
+                in_doubt |= values
+            else:
+                confirmed |= values
+                in_doubt -= values
+    return confirmed | in_doubt
 
 
 def check_urgent_job(cluster, name, waiting):
     """It is the only one that is delivered, and then nothing is ready."""
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    producer = producer_of(cluster)
     producer.produce(TOPIC, name, name)
     assert producer.flush(SECONDS) == 0
     began = time.monotonic()
-    assert receive(cluster, 1) == [name]
+    assert receive(cluster, 1, waiting) == {name}
     say(f"the job {name.decode()} took {time.monotonic() - began:.1f} s")
     check_waiting(cluster, waiting)
 
 
 def check_waiting(cluster, count):
-    def figures():
-        samples = cluster.wait_leader(TOPIC).metrics("chronik_share_group_")
-        found = {name.split("_")[3]: value for (name, _), value in samples.items()}
-        return [found.get(name) for name in ("backlog", "waiting")]
-
-    eventually(lambda: figures() == [count, count], f"{count} jobs wait", SECONDS)
+    eventually(lambda: figures(cluster) == [count, count], f"{count} jobs wait", SECONDS)
     for node in cluster.up:
         status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
         peak = int(re.search(r"VmHWM:\s+(\d+)", status).group(1)) * 1024
@@ -104,7 +117,7 @@ def test_jobs_for_next_week_hold_up_no_other_and_are_delivered_when_due(
     for hours, due, left in ((1, first, len(second)), (13, second, 0)):
         restart(WEEK + hours * HOUR)
         began = time.monotonic()
-        assert sorted(map(int, receive(cluster, len(due)))) == due
+        assert sorted(map(int, receive(cluster, len(due), left))) == due
         say(f"{len(due)} jobs took {time.monotonic() - began:.1f} s")
         check_waiting(cluster, left)
     wait_settled([node.address for node in cluster.nodes], GROUP, TOPIC, [JOBS + 3])
