@@ -197,13 +197,14 @@ import Testing
     @Test func `an incomplete letter has nothing that release 0_3_0 would requeue`() throws {
         var format = format(maxBytes: 2_000)
         format.isReadByOldReleases = true
-        let bad = batch(["b"], at: 1).replacingPayload(with: ByteSlice("bad"), codec: .zstd)
-        let jobs = [batch(["a"], value: noise(9_000)), bad, batch(["c"], at: 2)]
+        // An unreadable batch ends its round, so it comes last.
+        let bad = batch(["b"], at: 2).replacingPayload(with: ByteSlice("bad"), codec: .zstd)
+        let jobs = [batch(["a"], value: noise(9_000)), batch(["c"], at: 1), bad]
         let records = try letters(in: round(0..<3, of: jobs, format))
-        #expect(records.map(\.key) == [nil, nil, ByteSlice("c")])
-        #expect(records.map(\.value) == [nil, nil, ByteSlice("v")])
+        #expect(records.map(\.key) == [nil, ByteSlice("c"), nil])
+        #expect(records.map(\.value) == [nil, ByteSlice("v"), nil])
         #expect(field("key", of: records[0]) == "a")
-        #expect(records[1].headers.first?.value == bad.bytes)
+        #expect(records[2].headers.first?.value == bad.bytes)
     }
 
     /// How many letters a job gets, if it is rejected in each topic and sent on to the next.

@@ -82,7 +82,7 @@ struct DeliveredRecord {
             .union(history.idleSpans.keys)
         {
             let dropped = history.jobsDroppedAt[place].map(history.timeOfDay) ?? .min
-            found[place] = sources.kept(for: history.rules, in: place)?
+            found[place] = (sources.kept(for: history.rules, in: place) ?? [:])
                 .mapValues { DeliveredRecord(record: $0, isRetained: true) }
                 .filter { $0.value.sentAt > dropped }
         }
