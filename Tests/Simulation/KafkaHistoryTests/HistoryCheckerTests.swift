@@ -321,6 +321,6 @@ import Testing
             .notConverged, .wrongAnswer, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
         ]
-        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 41)
+        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 45)
     }
 }
