@@ -328,14 +328,14 @@ private final class QuotaRig: @unchecked Sendable {
         }
     }
 
-    /// The nanoseconds that a client without a quota takes for 31 requests.
+    /// The nanoseconds that a client without a quota takes for 101 requests.
     ///
     /// The simulator stalls one wake-up in a hundred for up to 20 ms, so only medians compare.
     private func time<R: KafkaRequest>(_ request: R) throws -> (median: Int64, total: Int64)
     where R.Response: ThrottledResponse {
         try withClient { [loop] client in
             var times: [Int64] = []
-            for _ in 0..<31 {
+            for _ in 0..<101 {
                 let start = loop.clock.monotonicNanoseconds
                 let response = try await client.call(request, version: 9, as: "neighbour")
                 #expect(response.throttleTimeMs == 0)

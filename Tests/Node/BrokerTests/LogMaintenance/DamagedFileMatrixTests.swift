@@ -1,10 +1,10 @@
 import Platform
-import Simulator
 import Testing
 
 @testable import Broker
 @testable import NodeCore
 @testable import Partitions
+@testable import Simulator
 @testable import WriteAheadLog
 
 /// Each kind of file in a data directory is flipped, cut and deleted while its node is down.
@@ -105,7 +105,7 @@ import Testing
 
     /// Stops the victim while its WAL has three files in use, and has released those that hold the
     /// beginnings of its partitions.
-    private func stop(_ stored: StoredCluster, for target: Target) throws {
+    private func stop(_ stored: StoredCluster, for target: Target, attempts: Int = 20) throws {
         let machine = stored.victim
         let wal = try #require(machine.node).admin.shards[0].environment.wal
         let newest = try Self.filesInUse(machine.disk).upperBound
@@ -113,6 +113,15 @@ import Testing
             try stored.produce()
         }
         if target == .newestWALAfterCrash { machine.kill() } else { try machine.stop() }
+        guard target == .middleWAL else { return }
+        // A flush that was under way may have released files during the stop.
+        machine.disk.processStarted {}
+        let count = try Self.filesInUse(machine.disk).count
+        machine.disk.processEnded()
+        guard count < 3 else { return }
+        try #require(attempts > 1, "the WAL has only \(count) files after every stop")
+        try stored.restart()
+        try stop(stored, for: target, attempts: attempts - 1)
     }
 
     private static func filesInUse(_ disk: SimulatedFileSystem) throws -> ClosedRange<UInt64> {
