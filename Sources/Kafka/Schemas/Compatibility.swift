@@ -9,6 +9,14 @@ package struct Incompatibility: Sendable, Equatable, CustomStringConvertible {
     package var description: String { "\(rule) at \(path): \(reason)" }
 }
 
+/// How JSON Schemas are compared.
+///
+/// The raw value is the name in the registry's API.
+package enum CompatibilityPolicy: String, Sendable, CaseIterable {
+    case strict = "STRICT"
+    case lenient = "LENIENT"
+}
+
 /// Which earlier versions a new one must agree with.
 ///
 /// The raw value is the name in the registry's API.
@@ -58,6 +66,7 @@ package enum CompatibilityLevel: String, Sendable, CaseIterable {
     package func violations(
         of new: Schema,
         against earlier: [Schema],
+        policy: CompatibilityPolicy = .strict,
         limits: SchemaLimits = .standard
     ) throws(SchemaError) -> [Violation] {
         for index in earlier.indices.suffix(isTransitive ? earlier.count : 1).reversed() {
@@ -65,12 +74,32 @@ package enum CompatibilityLevel: String, Sendable, CaseIterable {
             for direction in directions {
                 let (reader, writer) =
                     direction == .backward ? (new, earlier[index]) : (earlier[index], new)
-                found += try reader.incompatibilities(reading: writer, limits: limits).map {
+                found += try reader.incompatibilities(
+                    reading: writer,
+                    policy: policy,
+                    limits: limits
+                ).map {
                     Violation(index: index, direction: direction, incompatibility: $0)
                 }
             }
             if !found.isEmpty { return found }
         }
         return []
+    }
+
+    /// What is compatible with `earlier` at this level, but may give wrong values.
+    package func risks(
+        of new: Schema,
+        against earlier: Schema,
+        limits: SchemaLimits = .standard
+    ) throws(SchemaError) -> [Violation] {
+        var found: [Violation] = []
+        for direction in directions {
+            let (reader, writer) = direction == .backward ? (new, earlier) : (earlier, new)
+            found += try reader.risks(reading: writer, limits: limits).map {
+                Violation(index: 0, direction: direction, incompatibility: $0)
+            }
+        }
+        return found
     }
 }

@@ -17,6 +17,18 @@ package enum SchemaType: String, Sendable, CaseIterable {
     }
 }
 
+/// A way to write a schema; a schema of a type that lacks it is written as it is stored.
+///
+/// The raw value is the `format` in the registry's API.
+package enum TextFormat: String, Sendable, CaseIterable {
+    /// Avro, with the types of its references written out.
+    case resolved
+    /// Protobuf's descriptor in Base64.
+    case serialized
+    /// Protobuf, without extensions and custom options.
+    case ignoreExtensions = "ignore_extensions"
+}
+
 /// A schema that another uses, under the name by which that one knows it.
 package struct SchemaReference: Sendable {
     /// An Avro type's full name, the target of a `$ref`, or the path of an `import`.
@@ -140,9 +152,54 @@ package final class Schema: Sendable {
     /// For subjects named after records: an Avro type's or the first message's full name, or the `title`.
     package var recordName: String? { parsed.recordName }
 
+    package func text(
+        as format: TextFormat,
+        limits: SchemaLimits = .standard
+    ) throws(SchemaError) -> String {
+        try parsed.text(as: format, limits: limits)
+    }
+
+    /// Refuses what a stored schema may have but a new one may not, such as a wrong Avro default.
+    package func validate(limits: SchemaLimits = .standard) throws(SchemaError) {
+        try parsed.validate(limits: limits)
+    }
+
+    /// For the names that metadata reserves.
+    package func hasTopLevelField(_ name: String) -> Bool { parsed.hasTopLevelField(name) }
+
+    /// The records and fields that have tags in the text.
+    package func taggedEntities(
+        limits: SchemaLimits = .standard
+    ) throws(SchemaError) -> [TaggedEntity] {
+        try parsed.taggedEntities(limits: limits)
+    }
+
+    /// The text with the changes made in order; it fails if one names no entity.
+    package func text(
+        after changes: [TagChange],
+        limits: SchemaLimits = .standard
+    ) throws(SchemaError) -> String {
+        try parsed.text(after: changes, limits: limits)
+    }
+
+    /// Where this schema counts as compatible with `writer`, but may read wrong values or fail.
+    package func risks(
+        reading writer: Schema,
+        limits: SchemaLimits = .standard
+    ) throws(SchemaError) -> [Incompatibility] {
+        func compare<Format: SchemaFormat>(
+            _ reader: Format
+        ) throws(SchemaError) -> [Incompatibility] {
+            guard let same = writer.parsed as? Format else { return [] }
+            return try reader.risks(reading: same, limits: limits)
+        }
+        return Array(try compare(parsed).prefix(limits.incompatibilities))
+    }
+
     /// Why this schema cannot read all that `writer` allows; empty if it can.
     package func incompatibilities(
         reading writer: Schema,
+        policy: CompatibilityPolicy = .strict,
         limits: SchemaLimits = .standard
     ) throws(SchemaError) -> [Incompatibility] {
         func compare<Format: SchemaFormat>(
@@ -152,7 +209,7 @@ package final class Schema: Sendable {
                 let reason = "the reader is \(type.rawValue) and the writer \(writer.type.rawValue)"
                 return [Incompatibility(rule: "SCHEMA_TYPE_CHANGED", path: "/", reason: reason)]
             }
-            return try reader.incompatibilities(reading: same, limits: limits)
+            return try reader.incompatibilities(reading: same, policy: policy, limits: limits)
         }
         return Array(try compare(parsed).prefix(limits.incompatibilities))
     }

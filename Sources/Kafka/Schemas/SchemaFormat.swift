@@ -11,10 +11,19 @@ protocol SchemaFormat: Sendable {
     var serializedText: String { get }
     var recordName: String? { get }
 
+    func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String
+    func validate(limits: SchemaLimits) throws(SchemaError)
+    func hasTopLevelField(_ name: String) -> Bool
+    func taggedEntities(limits: SchemaLimits) throws(SchemaError) -> [TaggedEntity]
+    func text(after changes: [TagChange], limits: SchemaLimits) throws(SchemaError) -> String
+
     func incompatibilities(
         reading writer: Self,
+        policy: CompatibilityPolicy,
         limits: SchemaLimits
     ) throws(SchemaError) -> [Incompatibility]
+
+    func risks(reading writer: Self, limits: SchemaLimits) throws(SchemaError) -> [Incompatibility]
 
     func decode(
         _ payload: ArraySlice<UInt8>,
@@ -31,4 +40,21 @@ protocol SchemaFormat: Sendable {
 extension SchemaFormat {
     var canonicalForm: String { normalizedText }
     var serializedText: String { text }
+
+    func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String {
+        format == .serialized ? serializedText : text
+    }
+
+    func validate(limits: SchemaLimits) throws(SchemaError) {}
+    func hasTopLevelField(_ name: String) -> Bool { false }
+    func taggedEntities(limits: SchemaLimits) throws(SchemaError) -> [TaggedEntity] { [] }
+
+    func text(after changes: [TagChange], limits: SchemaLimits) throws(SchemaError) -> String {
+        throw .schema("the tags of this format cannot be changed")
+    }
+
+    func risks(reading writer: Self, limits: SchemaLimits) throws(SchemaError) -> [Incompatibility]
+    {
+        []
+    }
 }

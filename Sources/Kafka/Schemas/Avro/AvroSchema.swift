@@ -31,6 +31,7 @@ struct AvroSchema: SchemaFormat {
 
     func incompatibilities(
         reading writer: AvroSchema,
+        policy: CompatibilityPolicy,
         limits: SchemaLimits
     ) throws(SchemaError) -> [Incompatibility] {
         var resolution = AvroResolution(

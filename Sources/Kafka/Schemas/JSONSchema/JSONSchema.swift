@@ -22,6 +22,7 @@ struct JSONSchema: SchemaFormat {
 
     func incompatibilities(
         reading writer: JSONSchema,
+        policy: CompatibilityPolicy,
         limits: SchemaLimits
     ) throws(SchemaError) -> [Incompatibility] {
         let comparison = JSONSchemaComparison(readers: nodes, writers: writer.nodes, limits: limits)

@@ -76,6 +76,7 @@ struct ProtobufSchema: SchemaFormat {
 
     func incompatibilities(
         reading writer: Self,
+        policy: CompatibilityPolicy,
         limits: SchemaLimits
     ) throws(SchemaError) -> [Incompatibility] {
         var comparison = ProtobufComparison(reader: types, writer: writer.types, limits: limits)

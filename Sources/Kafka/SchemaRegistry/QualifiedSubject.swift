@@ -1,0 +1,31 @@
+/// A subject's name as the API and `_schemas` spell it: `:.context:name`, or `name` in the default context.
+///
+/// Each context has ids of its own.
+package struct QualifiedSubject: Sendable, Hashable {
+    package static let defaultContext = "."
+
+    /// It begins with a dot.
+    package let context: String
+    /// Empty for the context itself, which has a config and a mode too.
+    package let name: String
+
+    package init(context: String, name: String) { (self.context, self.name) = (context, name) }
+
+    package init(_ text: String) {
+        let bytes = text.utf8
+        guard bytes.starts(with: ":.".utf8) else {
+            self.init(context: Self.defaultContext, name: text)
+            return
+        }
+        let context = bytes.dropFirst().prefix { $0 != UInt8(ascii: ":") }
+        self.init(
+            context: String(decoding: context, as: UTF8.self),
+            name: String(decoding: bytes.dropFirst(context.count + 2), as: UTF8.self)
+        )
+    }
+
+    package var isInDefaultContext: Bool { context == Self.defaultContext }
+
+    /// The spelling that is stored.
+    package var text: String { isInDefaultContext ? name : ":\(context):\(name)" }
+}
