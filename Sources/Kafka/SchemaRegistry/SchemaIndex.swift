@@ -61,9 +61,46 @@ final class SchemaIndex {
         )
     }
 
-    /// The versions with this fingerprint, in order.
-    func versions(like fingerprint: [UInt8]) -> [SubjectVersion] {
-        (byFingerprint[fingerprint] ?? []).sorted()
+    /// The versions with one of these fingerprints, in order; of all subjects if none is given.
+    func versions(
+        like fingerprints: [[UInt8]],
+        of subject: String? = nil,
+        in state: RegistryState
+    ) throws(RegistryError) -> [StoredVersion] {
+        Set(fingerprints.flatMap { byFingerprint[$0] ?? [] })
+            .filter { $0.subject == subject ?? $0.subject }.sorted().compactMap { state[$0] }
+    }
+
+    /// The text that would be stored, and the fingerprints of it and of the text as it is.
+    func form(
+        of content: SchemaContent,
+        normalized: Bool,
+        in state: RegistryState
+    ) throws(RegistryError) -> (text: String, fingerprints: [[UInt8]]) {
+        let schema = try parse(content, in: state)
+        var stored = content
+        stored.text = normalized ? schema.normalizedText : schema.text
+        let isSame = stored.text.utf8.elementsEqual(content.text.utf8)
+        let forms = isSame ? [schema] : [schema, try parse(stored, in: state)]
+        return (stored.text, forms.map(content.fingerprint))
+    }
+
+    /// What `body` makes of the parsed schema.
+    ///
+    /// Within one request, `name` and `content` must determine it.
+    func derive<Value: Sendable>(
+        _ name: String,
+        from content: SchemaContent,
+        in state: RegistryState,
+        _ body: @escaping @Sendable (Schema) throws -> Value
+    ) throws(RegistryError) -> Value {
+        let schema = try parse(content, in: state)
+        do {
+            return try body(schema)
+        } catch {
+            throw error as? RegistryError
+                ?? RegistryError(.invalidSchema, "Invalid schema: \(error)")
+        }
     }
 
     func schema(

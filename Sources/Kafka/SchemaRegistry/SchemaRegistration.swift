@@ -5,8 +5,6 @@ import Security
 /// Looks up, tests and registers the schema in a request's body.
 struct SchemaRegistration {
     static let maxVersions = 10_000
-    /// Shared by the comparisons of one request.
-    private static let comparisonSteps = 20_000_000
 
     let settings: RegistrySettings
     let index: SchemaIndex
@@ -17,11 +15,10 @@ struct SchemaRegistration {
         let json: ExactJSON
         /// With the text as it was sent.
         let content: SchemaContent
-        let schema: Schema
         /// The text that would be stored.
         let text: String
-        /// Registered versions with the same parsed form.
-        let equals: [StoredVersion]
+        /// Of the text as it was sent, and as it would be stored.
+        let fingerprints: [[UInt8]]
     }
 
     private var state: RegistryState { settings.state }
@@ -50,19 +47,12 @@ struct SchemaRegistration {
             try access.require(.describe, subject: target.place.subject)
             content.references[position].target = target.place
         }
-        let schema = try index.parse(content, in: state)
-        var stored = content
-        stored.text = settings.normalizes(subject) ? schema.normalizedText : schema.text
-        // The index knows a version by what its stored text parses to.
-        let isSame = stored.text.utf8.elementsEqual(content.text.utf8)
-        let forms = isSame ? [schema] : [schema, try index.parse(stored, in: state)]
-        let places = Set(forms.flatMap { index.versions(like: content.fingerprint(of: $0)) })
+        let form = try index.form(of: content, normalized: settings.normalizes(subject), in: state)
         return Candidate(
             json: json,
             content: content,
-            schema: schema,
-            text: stored.text,
-            equals: places.sorted().compactMap { state[$0] }
+            text: form.text,
+            fingerprints: form.fingerprints
         )
     }
 
@@ -71,12 +61,12 @@ struct SchemaRegistration {
         _ candidate: Candidate,
         in subject: String,
         withDeleted: Bool = false
-    ) -> StoredVersion? {
+    ) throws(RegistryError) -> StoredVersion? {
         let wanted = candidate.content
         let isPlain = wanted.metadata == nil && wanted.ruleSet == nil
         let annotations = inheriting(wanted, in: subject).annotations
-        let own = candidate.equals.filter {
-            $0.place.subject == subject && (isPlain || $0.content.annotations == annotations)
+        let own = try index.versions(like: candidate.fingerprints, of: subject, in: state).filter {
+            isPlain || $0.content.annotations == annotations
         }
         return own.last { !$0.isDeleted } ?? (withDeleted ? own.last : nil)
     }
@@ -93,7 +83,7 @@ struct SchemaRegistration {
     func lookUp(in subject: String) throws(RegistryError) -> StoredVersion {
         let withDeleted = request.flag("deleted")
         _ = try state.find(SubjectVersion(subject: subject, version: -1), withDeleted: withDeleted)
-        guard let found = match(try candidate(for: subject), in: subject, withDeleted: withDeleted)
+        guard let found = try match(candidate(for: subject), in: subject, withDeleted: withDeleted)
         else { throw RegistryError(.noSchema, "Schema not found") }
         return found
     }
@@ -108,44 +98,16 @@ struct SchemaRegistration {
                 throw RegistryError(.noVersion, "Version \(version) not found.")
             }
         }
-        let messages = try violations(
-            of: candidate(for: subject).schema,
+        let messages = try index.violations(
+            of: candidate(for: subject).content,
             against: version == nil ? earlier : earlier.suffix(1),
-            in: subject
+            level: settings.level(of: subject),
+            in: state
         )
         let details: Members = [("messages", .array(messages.map { .string($0) }))]
         return .object(
             [("is_compatible", .bool(messages.isEmpty))] + (request.flag("verbose") ? details : [])
         )
-    }
-
-    private func violations(
-        of schema: Schema,
-        against all: [StoredVersion],
-        in subject: String
-    ) throws(RegistryError) -> [String] {
-        let level = settings.level(of: subject)
-        guard level != .none else { return [] }
-        let versions = level.isTransitive ? all : all.suffix(1)
-        var limits = SchemaLimits.standard
-        limits.steps = min(limits.steps, Self.comparisonSteps / max(1, versions.count))
-        for version in versions.reversed() {
-            let name = "version \(version.place.version)"
-            try index.spend(schema.text.utf8.count)
-            let found: [CompatibilityLevel.Violation]
-            do {
-                let old = try index.schema(of: version, in: state)
-                found = try level.violations(of: schema, against: [old], limits: limits)
-            } catch {
-                throw RegistryError(
-                    .invalidSchema,
-                    "The schema cannot be compared with \(name); delete that version, or set the "
-                        + "level NONE. \(error)"
-                )
-            }
-            if !found.isEmpty { return found.map { "\(name): \($0)" } }
-        }
-        return []
     }
 
     // MARK: Registering
@@ -154,7 +116,7 @@ struct SchemaRegistration {
         let candidate = try candidate(for: subject)
         let id = try number("id", in: candidate.json, least: 0)
         let version = try number("version", in: candidate.json, least: 1)
-        if let known = match(candidate, in: subject), id ?? known.id == known.id,
+        if let known = try match(candidate, in: subject), id ?? known.id == known.id,
             version ?? known.place.version == known.place.version
         {
             return RegistryDecision(response: .object(known.members))
@@ -213,7 +175,12 @@ struct SchemaRegistration {
     ) throws(RegistryError) -> StoredVersion {
         let subject = place.subject
         let earlier = state.versions(of: subject)
-        let messages = try violations(of: candidate.schema, against: earlier, in: subject)
+        let messages = try index.violations(
+            of: candidate.content,
+            against: earlier,
+            level: settings.level(of: subject),
+            in: state
+        )
         guard messages.isEmpty else {
             throw RegistryError(
                 .incompatible,
@@ -225,7 +192,9 @@ struct SchemaRegistration {
         var content = inheriting(candidate.content, in: subject)
         content.text = candidate.text
         let annotations = content.annotations
-        let same = candidate.equals.filter { $0.content.annotations == annotations }
+        let same = try index.versions(like: candidate.fingerprints, in: state).filter {
+            $0.content.annotations == annotations
+        }
         if let same = same.min(by: { $0.id < $1.id }) {
             return StoredVersion(place, id: same.id, guid: same.guid, same.content)
         }
@@ -254,7 +223,9 @@ struct SchemaRegistration {
         }
         guard state.holders[id] != nil else { return version(place, id: id, candidate.content) }
         let annotations = candidate.content.annotations
-        let same = candidate.equals.first { $0.id == id && $0.content.annotations == annotations }
+        let same = try index.versions(like: candidate.fingerprints, in: state).first {
+            $0.id == id && $0.content.annotations == annotations
+        }
         guard let same else {
             throw RegistryError(
                 .notPermitted,
