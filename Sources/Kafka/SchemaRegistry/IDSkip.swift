@@ -45,6 +45,19 @@ struct IDSkip {
         return gap + Int64((hash as UInt64) % spread)
     }
 
+    /// An id that the context has never had, and the records that must be appended with its schema.
+    func newID(
+        in context: String,
+        of state: RegistryState
+    ) throws(RegistryError) -> (id: Int32, records: [RegistryRecord]) {
+        guard let id = Int32(exactly: Int64(state.highestID(in: context)) + count + 1) else {
+            throw RegistryError(.notPermitted, "The highest id is in use; import with a free one.")
+        }
+        let holders = state.holders[ContextID(context: context, id: id)]
+        precondition(holders == nil, "the new id \(id) belongs to \(holders ?? [])")
+        return (id, count > 0 ? [record(highestID: id)] : [])
+    }
+
     func record(highestID: Int32) -> RegistryRecord {
         RegistryState.record(highestID: highestID, skippedFor: skipped)
     }

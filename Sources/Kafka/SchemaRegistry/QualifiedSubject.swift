@@ -11,10 +11,11 @@ package struct QualifiedSubject: Sendable, Hashable {
 
     package init(context: String, name: String) { (self.context, self.name) = (context, name) }
 
-    package init(_ text: String) {
+    /// A name without a context is in `parent`, as that of a reference or an alias is.
+    package init(_ text: String, in parent: String = defaultContext) {
         let bytes = text.utf8
         guard bytes.starts(with: ":.".utf8) else {
-            self.init(context: Self.defaultContext, name: text)
+            self.init(context: parent, name: text)
             return
         }
         let context = bytes.dropFirst().prefix { $0 != UInt8(ascii: ":") }

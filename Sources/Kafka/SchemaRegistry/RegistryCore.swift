@@ -107,6 +107,7 @@ package final class RegistryCore {
         _ request: RegistryRequest,
         _ access: RegistryAccess,
         isMirrored: Bool = false,
+        allowsLevel4: Bool = true,
         losses: LogLosses = LogLosses()
     ) throws(RegistryError) -> RegistryDecision {
         let route = try RegistryRoute(request)
@@ -114,7 +115,12 @@ package final class RegistryCore {
         try checkSpelling(of: request.segments.dropFirst())
         updateIndex()
         let queries = RegistryQueries(state, index, request, access)
-        let settings = RegistrySettings(state: state, request: request, isMirrored: isMirrored)
+        let settings = RegistrySettings(
+            state: state,
+            request: request,
+            isMirrored: isMirrored,
+            allowsLevel4: allowsLevel4
+        )
         let deletion = SchemaDeletion(settings: settings)
         let registration = SchemaRegistration(
             settings: settings,

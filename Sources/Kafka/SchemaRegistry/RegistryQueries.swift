@@ -94,8 +94,9 @@ struct RegistryQueries {
 
     private func holders(of identifier: SchemaIdentifier) -> [SubjectVersion] {
         switch identifier {
-        case .id(let id): state.holders[id] ?? []
-        case .guid(let guid): Set(state.ids[guid] ?? []).sorted().flatMap { holders(of: .id($0)) }
+        case .id(let id): state.holders[ContextID(context: ".", id: id)] ?? []
+        case .guid(let guid):
+            Set(state.ids[guid] ?? []).sorted().flatMap { state.holders[$0] ?? [] }
         }
     }
 

@@ -16,6 +16,17 @@ struct RegistrySettings {
     let state: RegistryState
     let request: RegistryRequest
     let isMirrored: Bool
+    /// Every node understands what feature level 4 adds to the log.
+    let allowsLevel4: Bool
+
+    /// `feature` is the subject of a sentence, as in "An alias".
+    func requireLevel4(for feature: String) throws(RegistryError) {
+        guard !allowsLevel4 else { return }
+        throw RegistryError(
+            .notPermitted,
+            "\(feature) needs feature level 4; upgrade every node, and unset feature.level.max."
+        )
+    }
 
     // MARK: What applies
 

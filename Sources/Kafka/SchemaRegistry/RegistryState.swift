@@ -7,8 +7,8 @@ import Schemas
 struct RegistryState {
     private(set) var subjects: [String: [Int32: StoredVersion]] = [:]
     /// The versions that have an id, in order; the first says what it names.
-    private(set) var holders: [Int32: [SubjectVersion]] = [:]
-    private(set) var ids: [SchemaGUID: [Int32]] = [:]
+    private(set) var holders: [ContextID: [SubjectVersion]] = [:]
+    private(set) var ids: [SchemaGUID: [ContextID]] = [:]
     private(set) var referrers: [SubjectVersion: Set<SubjectVersion>] = [:]
     private(set) var configs: [String?: ExactJSON] = [:]
     private(set) var modes: [String?: String] = [:]
@@ -31,6 +31,9 @@ struct RegistryState {
     var byteCount: Int { versionBytes + 1_024 * (configs.count + modes.count + spellings.count) }
 
     subscript(place: SubjectVersion) -> StoredVersion? { subjects[place.subject]?[place.version] }
+
+    /// Of all that the context has ever given out.
+    func highestID(in context: String) -> Int32 { highestID }
 
     /// Oldest first.
     func versions(of subject: String, withDeleted: Bool = false) -> [StoredVersion] {
@@ -128,16 +131,16 @@ struct RegistryState {
     private mutating func insert(_ version: StoredVersion) {
         let place = version.place
         precondition(version.id <= highestID, "id \(version.id) is above the highest, \(highestID)")
-        if let other = holders[version.id]?.first.flatMap({ self[$0] }),
+        if let other = holders[version.contextID]?.first.flatMap({ self[$0] }),
             !other.content.text.utf8.elementsEqual(version.content.text.utf8)
         {
             conflicts += 1
         }
         remove(place)
         subjects[place.subject, default: [:]][place.version] = version
-        let index = holders[version.id]?.lastIndex { $0 < place }.map { $0 + 1 } ?? 0
-        holders[version.id, default: []].insert(place, at: index)
-        ids[version.guid, default: []].append(version.id)
+        let index = holders[version.contextID]?.lastIndex { $0 < place }.map { $0 + 1 } ?? 0
+        holders[version.contextID, default: []].insert(place, at: index)
+        ids[version.guid, default: []].append(version.contextID)
         for reference in version.content.references {
             referrers[reference.target, default: []].insert(place)
         }
@@ -149,11 +152,11 @@ struct RegistryState {
     private mutating func remove(_ place: SubjectVersion) {
         guard let old = subjects[place.subject]?.removeValue(forKey: place.version) else { return }
         if subjects[place.subject]?.isEmpty == true { subjects[place.subject] = nil }
-        guard let holder = holders[old.id]?.firstIndex(of: place),
-            let index = ids[old.guid]?.lastIndex(of: old.id)
+        guard let holder = holders[old.contextID]?.firstIndex(of: place),
+            let index = ids[old.guid]?.lastIndex(of: old.contextID)
         else { preconditionFailure("\(place) is not indexed by id \(old.id) and GUID \(old.guid)") }
-        holders[old.id]?.remove(at: holder)
-        if holders[old.id]?.isEmpty == true { holders[old.id] = nil }
+        holders[old.contextID]?.remove(at: holder)
+        if holders[old.contextID]?.isEmpty == true { holders[old.contextID] = nil }
         ids[old.guid]?.remove(at: index)
         if ids[old.guid]?.isEmpty == true { ids[old.guid] = nil }
         for reference in old.content.references {
@@ -195,7 +198,8 @@ struct RegistryState {
     var repairs: [RegistryRecord] {
         let left = spellings.keys.filter { !exists($0) }.flatMap(tombstones)
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        let isAtRisk = highestID > recordedHighestID && holders[highestID] == nil
+        let isAtRisk =
+            highestID > recordedHighestID && holders[ContextID(context: ".", id: highestID)] == nil
         return (isAtRisk ? [highestIDRecord] : []) + left.prefix(1_000)
     }
 }

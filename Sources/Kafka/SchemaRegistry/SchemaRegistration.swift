@@ -26,7 +26,7 @@ struct SchemaRegistration {
 
     private func candidate(for subject: String) throws(RegistryError) -> Candidate {
         let json = try request.json()
-        guard var content = SchemaContent(json),
+        guard var content = SchemaContent(json, in: QualifiedSubject(subject).context),
             content.references.count <= SchemaLimits.standard.references
         else {
             throw RegistryError(
@@ -136,6 +136,7 @@ struct SchemaRegistration {
         }
         let place = SubjectVersion(subject: subject, version: version ?? last + 1)
         let added: StoredVersion
+        var skipped: [RegistryRecord] = []
         if let id {
             added = try imported(candidate, id: id, at: place)
         } else {
@@ -143,15 +144,11 @@ struct SchemaRegistration {
                 throw RegistryError(.invalidSchema, "Version is not one more than previous version")
             }
             precondition(state[place] == nil, "\(place) exists, though the last version is \(last)")
-            added = try evolved(candidate, at: place)
-        }
-        var records = [added.record]
-        if id == nil, added.id > state.highestID, skip.count > 0 {
-            records.append(skip.record(highestID: added.id))
+            (added, skipped) = try evolved(candidate, at: place)
         }
         return RegistryDecision(
             response: .object(added.members),
-            records: records,
+            records: [added.record] + skipped,
             subject: subject
         )
     }
@@ -172,7 +169,7 @@ struct SchemaRegistration {
     private func evolved(
         _ candidate: Candidate,
         at place: SubjectVersion
-    ) throws(RegistryError) -> StoredVersion {
+    ) throws(RegistryError) -> (StoredVersion, skipped: [RegistryRecord]) {
         let subject = place.subject
         let earlier = state.versions(of: subject)
         let messages = try index.violations(
@@ -192,20 +189,15 @@ struct SchemaRegistration {
         var content = inheriting(candidate.content, in: subject)
         content.text = candidate.text
         let annotations = content.annotations
-        let same = try index.versions(like: candidate.fingerprints, in: state).filter {
-            $0.content.annotations == annotations
-        }
+        let same = try index.versions(like: candidate.fingerprints, in: state)
+            .filter { $0.place.context == place.context }.filter {
+                $0.content.annotations == annotations
+            }
         if let same = same.min(by: { $0.id < $1.id }) {
-            return StoredVersion(place, id: same.id, guid: same.guid, same.content)
+            return (StoredVersion(place, id: same.id, guid: same.guid, same.content), [])
         }
-        guard let id = Int32(exactly: Int64(state.highestID) + skip.count + 1) else {
-            throw RegistryError(.notPermitted, "The highest id is in use; import with a free one.")
-        }
-        precondition(
-            state.holders[id] == nil,
-            "the new id \(id) belongs to \(state.holders[id] ?? [])"
-        )
-        return version(place, id: id, content)
+        let (id, skipped) = try skip.newID(in: place.context, of: state)
+        return (version(place, id: id, content), skipped)
     }
 
     private func imported(
@@ -221,11 +213,14 @@ struct SchemaRegistration {
                 "Version \(place.version) of '\(place.subject)' has another schema."
             )
         }
-        guard state.holders[id] != nil else { return version(place, id: id, candidate.content) }
-        let annotations = candidate.content.annotations
-        let same = try index.versions(like: candidate.fingerprints, in: state).first {
-            $0.id == id && $0.content.annotations == annotations
+        guard state.holders[ContextID(context: place.context, id: id)] != nil else {
+            return version(place, id: id, candidate.content)
         }
+        let annotations = candidate.content.annotations
+        let same = try index.versions(like: candidate.fingerprints, in: state)
+            .filter { $0.place.context == place.context }.first {
+                $0.id == id && $0.content.annotations == annotations
+            }
         guard let same else {
             throw RegistryError(
                 .notPermitted,
@@ -244,7 +239,7 @@ struct SchemaRegistration {
         -> StoredVersion
     {
         var (guid, salt) = (content.guid(), [UInt8]())
-        while state.ids[guid] != nil {
+        while state.ids[guid]?.contains(where: { $0.context == place.context }) == true {
             salt += SchemaIdentifier.id(id).bytes
             guid = content.guid(salt: salt)
         }

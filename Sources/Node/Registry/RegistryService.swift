@@ -206,11 +206,13 @@ package actor RegistryService: LoopActor {
         let (access, isMirrored) = (access(of: caller), isMirrored)
         // After `isMirrored`: an image that lets the log be written has its failover.
         let losses = request.method == "POST" ? losses : LogLosses()
+        let allowsLevel4 = owner.metadata.image.featureLevel >= .level4
         return try await follower.withReplica {
             let decision = try $0.core.decide(
                 request,
                 access,
                 isMirrored: isMirrored,
+                allowsLevel4: allowsLevel4,
                 losses: losses
             )
             return (decision, $0.position)

@@ -1,0 +1,56 @@
+import Bytes
+import JSONParsing
+import Schemas
+
+/// One version of a subject.
+struct StoredVersion {
+    let place: SubjectVersion
+    let id: Int32
+    let guid: SchemaGUID
+    let content: SchemaContent
+    var isDeleted = false
+    /// Members of its record that mean nothing here, kept for when it is written again.
+    private var others: Members = []
+    /// What it takes in memory, with its entries in the indexes.
+    private(set) var byteCount = 0
+
+    private static let memberNames =
+        SchemaContent.memberNames + ["subject", "version", "id", "guid", "deleted"]
+
+    init(_ place: SubjectVersion, id: Int32, guid: SchemaGUID, _ content: SchemaContent) {
+        (self.place, self.id, self.guid, self.content) = (place, id, guid, content)
+    }
+
+    init?(_ place: SubjectVersion, _ json: ExactJSON, recordBytes: Int) {
+        guard let id = json["id"]?.int32Value, id >= 0,
+            let content = SchemaContent(json, in: place.context)
+        else {
+            return nil
+        }
+        let md5 = json["md5"]?.stringValue.flatMap { Base64.standard.decode(Array($0.utf8)) }
+        let guid =
+            json["guid"]?.stringValue.flatMap { SchemaGUID($0) }
+            ?? md5.flatMap { SchemaGUID(bytes: $0) } ?? content.guid()
+        self.init(place, id: id, guid: guid, content)
+        isDeleted = json["deleted"]?.boolValue ?? false
+        others = (json.members ?? []).filter { !Self.memberNames.contains($0.name) }
+        // Parsed JSON takes many times the space of its text.
+        let textBytes = content.text.utf8.count
+        byteCount = 1_024 + textBytes + 4 * max(0, recordBytes - textBytes)
+    }
+
+    var contextID: ContextID { ContextID(context: place.context, id: id) }
+
+    var members: Members {
+        [
+            ("subject", .string(place.subject)), ("version", .integer(place.version)),
+            ("id", .integer(id)), ("guid", .string(guid.description)),
+        ] + content.members
+    }
+
+    var record: RegistryRecord {
+        // Registries from before Protobuf and JSON Schema know no type.
+        let written = members.filter { $0.name != "schemaType" || content.type != "AVRO" }
+        return RegistryRecord(.schema(place), written + others + [("deleted", .bool(isDeleted))])
+    }
+}
