@@ -93,6 +93,9 @@ final class CurlTransfer {
         if !request.allowsProxy || request.url.isLoopback {
             results.append(ccurl_set_text(handle, CURLOPT_PROXY, ""))
         }
+        if let file = request.identityFile {
+            results.append(ccurl_set_text(handle, CURLOPT_SSLCERT, file))
+        }
         if let file = options.authorityFile {
             results.append(ccurl_set_text(handle, CURLOPT_CAINFO, file))
             results.append(ccurl_set_text(handle, CURLOPT_CAPATH, nil))

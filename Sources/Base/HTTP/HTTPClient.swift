@@ -25,6 +25,8 @@ package struct HTTPRequest: Sendable {
     package var maxResponseBytes = HTTPRequest.smallResponseBytes
     /// Whether the proxy of `https_proxy` or `http_proxy` may carry it; for loopback it never does.
     package var allowsProxy = true
+    /// A PEM file with the certificate and the key for a server that asks for one.
+    package var identityFile: String?
 
     package init(_ method: Method, _ url: HTTPURL) {
         self.method = method

@@ -9,6 +9,8 @@ package struct AdminRequest: Sendable {
     /// The parts of the path, split before the escapes were undone.
     package var segments: [String] = []
     package var authorization: String?
+    /// Only on a port that asks for client certificates.
+    package var certificate: PresentedChain?
     /// The page a browser sends the request for.
     package var origin: String?
     /// The name and port that the client used to reach the server.

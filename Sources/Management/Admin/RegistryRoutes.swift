@@ -23,14 +23,21 @@ package final class RegistryRoutes: HTTPRoutes {
     private let token: AdminToken?
     /// Without the token: that one is set must not shut out clients that a listener admits.
     private let authentication: AdminAuthentication
+    private let applications: any ApplicationLogins
     private let hosts: AllowedHosts
     private let logins = PendingLogins()
     private let published = Mutex<Node?>(nil)
 
-    package init(token: AdminToken?, users: AdminUsers, hosts: AllowedHosts) {
+    package init(
+        token: AdminToken?,
+        users: AdminUsers,
+        applications: any ApplicationLogins,
+        hosts: AllowedHosts
+    ) {
         // Where nobody logs in, sending the token must not take rights away.
         self.token = users == .none ? nil : token
         authentication = AdminAuthentication(token: nil, users: users)
+        self.applications = applications
         self.hosts = hosts
     }
 
@@ -60,53 +67,89 @@ package final class RegistryRoutes: HTTPRoutes {
         if authentication.admitsAnonymous, !hosts.allows(request.host) {
             let message =
                 "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
-                + "IP address, or add the name to admin.allowed.hosts"
+                + "IP address, or add the name to the nodes' setting admin.allowed.hosts "
+                + "(CHRONIK_ADMIN_ALLOWED_HOSTS in a container)"
             return .now(error(403, message))
         }
         guard let node = published.withLock({ $0 }) else {
             return .now(error(503, "the node is starting or stopping"))
         }
-        let hasToken = request.authorization.map { token?.admits($0) == true } ?? false
-        let credentials = hasToken ? .token : authentication.credentials(in: request.authorization)
-        return .asking { [self] in await respond(to: request, with: credentials, on: node) }
-    }
-
-    private func respond(
-        to request: AdminRequest,
-        with credentials: AdminAuthentication.Credentials,
-        on node: Node
-    ) async -> @Sendable () -> AdminResponse {
-        func client(_ principal: Principal) -> ClientIdentity {
-            ClientIdentity(principal: principal, host: request.clientHost, listener: Self.listener)
-        }
-        let challenge = error(401, "this needs a user's name and password (HTTP Basic)")
-            .adding("WWW-Authenticate", "Basic realm=\"chronik\", charset=\"UTF-8\"")
-        let busy = error(503, PendingLogins.tooManyFailures)
-        var principal = Principal.anonymous
-        switch credentials {
-        case .anonymous: break
-        case .token: principal = AdminAuthentication.tokenPrincipal
-        case .missing: return { challenge }
-        case .invalid(let mechanism, let reason):
-            node.access.audit.loginFailed(
-                client(principal),
-                user: nil,
-                mechanism: mechanism,
-                reason: mechanism == "Bearer" ? "wrong token" : reason
-            )
-            let isDelayed = await logins.delayRejection(of: client(principal), with: node.access)
-            return { isDelayed ? challenge : busy }
-        case .password(let user, let password):
-            switch await logins.check(user, password, of: client(principal), with: node.access) {
-            case .busy: return { busy }
-            case .rejected: return { challenge }
-            case .accepted(let user): principal = user
+        return .asking { [self] in
+            switch await logIn(request, with: node.access) {
+            case .refused(let response): return { response }
+            case .token:
+                let client = Self.client(AdminAuthentication.tokenPrincipal, of: request)
+                return await node.backend.respond(to: request, from: client, holdsToken: true)
+            case .user(let principal):
+                let client = Self.client(principal, of: request)
+                return await node.backend.respond(to: request, from: client, holdsToken: false)
             }
         }
-        return await node.backend.respond(
-            to: request,
-            from: client(principal),
-            holdsToken: credentials == .token
-        )
+    }
+
+    // MARK: Logins
+
+    private enum Login {
+        case token
+        case user(Principal)
+        case refused(AdminResponse)
+    }
+
+    private static func client(_ principal: Principal, of request: AdminRequest) -> ClientIdentity {
+        ClientIdentity(principal: principal, host: request.clientHost, listener: listener)
+    }
+
+    /// The header decides, as SASL does on a listener; a certificate names the client only without one.
+    private func logIn(_ request: AdminRequest, with access: any AdminAccess) async -> Login {
+        if token?.admits(request.authorization) == true { return .token }
+        let stranger = Self.client(.anonymous, of: request)
+        let (mechanism, result): (String, ApplicationLogin)
+        switch authentication.credentials(in: request.authorization) {
+        case .token: return .token
+        case .password(let user, let password):
+            return switch await logins.check(user, password, of: stranger, with: access) {
+            case .busy: .refused(busy)
+            case .rejected: .refused(challenge)
+            case .accepted(let user): .user(user)
+            }
+        case .anonymous, .missing:
+            guard applications.takesCertificates, let chain = request.certificate else {
+                return authentication.admitsAnonymous ? .user(.anonymous) : .refused(challenge)
+            }
+            (mechanism, result) = ("certificate", await applications.logIn(certificate: chain))
+        case .invalid("Bearer", _) where applications.takesTokens:
+            let text = request.authorization?.utf8.drop { $0 != 0x20 }.drop { $0 == 0x20 }
+            let token = text.map(Array.init) ?? []
+            mechanism = "Bearer"
+            result = await applications.logIn(token: token, certificate: request.certificate)
+        case .invalid(let scheme, let reason):
+            mechanism = scheme
+            result = .rejected(user: nil, reason: scheme == "Bearer" ? "wrong token" : reason)
+        }
+        switch result {
+        case .accepted(let principal): return .user(principal)
+        case .unavailable(let reason):
+            return .refused(error(503, "the login cannot be checked now: \(reason); retry"))
+        case .rejected(let user, let reason):
+            access.audit.loginFailed(stranger, user: user, mechanism: mechanism, reason: reason)
+            // A client presents whatever certificate it has, and would be served without it.
+            if request.authorization == nil, authentication.admitsAnonymous {
+                return .user(.anonymous)
+            }
+            let isDelayed = await logins.delayRejection(of: stranger, with: access)
+            return .refused(isDelayed ? challenge : busy)
+        }
+    }
+
+    private var busy: AdminResponse { error(503, PendingLogins.tooManyFailures) }
+
+    /// The same for missing and for wrong credentials.
+    private var challenge: AdminResponse {
+        var ways = ["a user's name and password (HTTP Basic)"]
+        if applications.takesTokens { ways.append("a valid OAuth token (Authorization: Bearer)") }
+        if applications.takesCertificates { ways.append("a trusted client certificate") }
+        let response = error(401, "this needs " + ways.joined(separator: ", or "))
+            .adding("WWW-Authenticate", "Basic realm=\"chronik\", charset=\"UTF-8\"")
+        return applications.takesTokens ? response.adding("WWW-Authenticate", "Bearer") : response
     }
 }

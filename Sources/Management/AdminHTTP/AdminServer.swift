@@ -46,8 +46,11 @@ package final class AdminServer: Sendable {
     private let deadlines: Deadlines
     private let storeDeadlines: Deadlines
     private let deadlineWorker: Worker
+    private let drain: UploadDrain
     private let state = Mutex(State())
     private let connections: Mutex<OpenConnections>
+    /// By the daemon's descriptor; an entry is replaced before that number is used again.
+    private let relays = Mutex<[Int32: RelayedConnection]>([:])
 
     private init(
         _ address: SocketAddress,
@@ -60,6 +63,7 @@ package final class AdminServer: Sendable {
         self.routes = routes
         self.loop = loop
         self.limits = limits
+        drain = UploadDrain(on: loop)
         connections = Mutex(OpenConnections(limit: limits.connections))
         deadlines = Deadlines(limits.deadlineNanoseconds, on: worker, clock: loop.clock)
         deadlineWorker = worker
@@ -175,10 +179,11 @@ package final class AdminServer: Sendable {
     }
 
     /// Takes over `descriptor`, which carries the plaintext of the connection `original`.
-    func add(_ descriptor: Int32, peerOf original: Int32) {
+    func add(_ descriptor: Int32, peerOf original: Int32, _ relayed: RelayedConnection) {
         // Under the lock, so that the daemon is not stopped meanwhile.
         state.withLock { state in
             guard let daemon = state.daemon else { return _ = close(descriptor) }
+            relays.withLock { $0[descriptor] = relayed }
             chronik_mhd_add(daemon.pointer, descriptor, original)
         }
     }
@@ -210,17 +215,17 @@ package final class AdminServer: Sendable {
         }
         let exchange = Unmanaged<Exchange>.fromOpaque(held).takeUnretainedValue()
         if bodyCount.pointee > 0 {
-            // A chunked body states no length, and is cut off at the limit.
             let bytes = UnsafeRawBufferPointer(start: body, count: bodyCount.pointee)
             bodyCount.pointee = 0
-            return exchange.read(bytes, limit: limit) ? .YES : .NO
+            return exchange.body.withLock { $0.append(bytes, limit: limit) } ? .YES : .NO
         }
         if let response = exchange.response { return server.send(response, connection) }
         return server.answer(
             exchange,
             connection,
             path: String(cString: url),
-            method: String(cString: method)
+            method: String(cString: method),
+            limit: limit
         )
     }
 
@@ -238,6 +243,7 @@ package final class AdminServer: Sendable {
         let descriptor = chronik_mhd_descriptor(connection)
         guard chronik_mhd_is_opened(code) != 0 else {
             server.connections.withLock { $0.remove(descriptor) }
+            server.relays.withLock { $0[descriptor] = nil }
             return
         }
         // The daemon owns the descriptors: it sees the end of these and closes them.
@@ -250,19 +256,23 @@ package final class AdminServer: Sendable {
     private func begin(_ connection: OpaquePointer, limit: Int) -> MHD_Result {
         guard let text = Self.header("Content-Length", of: connection) else { return .YES }
         guard let length = Int(text), length <= limit else {
-            return send(
-                routes.error(413, "a body may have at most \(limit) bytes"),
-                connection
-            )
+            relayed(connection)?.isDraining.store(true, ordering: .releasing)
+            drain.begin(chronik_mhd_descriptor(connection))
+            return send(.tooLarge(limit), connection)
         }
         return .YES
+    }
+
+    private func relayed(_ connection: OpaquePointer) -> RelayedConnection? {
+        relays.withLock { $0[chronik_mhd_descriptor(connection)] }
     }
 
     private func answer(
         _ exchange: Exchange,
         _ connection: OpaquePointer,
         path: String,
-        method: String
+        method: String,
+        limit: Int
     ) -> MHD_Result {
         var request = AdminRequest(
             method: method,
@@ -272,9 +282,15 @@ package final class AdminServer: Sendable {
             host: Self.header("Host", of: connection),
             clientHost: Self.clientHost(of: connection)
         )
-        request.segments = path.utf8.split(separator: UInt8(ascii: "/")).map(Self.unescaped)
+        request.segments = path.utf8.split(separator: UInt8(ascii: "/")).compactMap(Self.segment)
         request.query = Self.query(of: connection)
-        request.body = exchange.body
+        do {
+            let encoding = Self.header("Content-Encoding", of: connection)
+            request.body = try exchange.body.withLock { $0 }.decoded(from: encoding, limit: limit)
+        } catch {
+            return send(error, connection)
+        }
+        request.certificate = relayed(connection)?.chain.withLock { $0 }
         request.cookies = Self.header("Cookie", of: connection)
         request.fetchSite = Self.header("Sec-Fetch-Site", of: connection)
         request.consoleKey = Self.header("X-Chronik-Console", of: connection)
@@ -315,6 +331,10 @@ package final class AdminServer: Sendable {
 
     private func forget(_ exchange: Exchange) {
         state.withLock { _ = $0.waiting.removeValue(forKey: ObjectIdentifier(exchange)) }
+    }
+
+    private func send(_ refusal: RequestBody.Refusal, _ connection: OpaquePointer) -> MHD_Result {
+        send(routes.error(refusal.status, refusal.message), connection)
     }
 
     private func send(_ response: AdminResponse, _ connection: OpaquePointer) -> MHD_Result {
@@ -358,6 +378,16 @@ package final class AdminServer: Sendable {
             _ = MHD_get_connection_values_n(connection, .GET_ARGUMENT_KIND, collect, $0)
         }
         return arguments
+    }
+
+    /// Without matrix parameters, as in `versions;v=1`; any other semicolon is part of a name.
+    private static func segment(_ text: Substring.UTF8View) -> String? {
+        var parts = text.split(separator: UInt8(ascii: ";"), omittingEmptySubsequences: false)
+        while parts.count > 1, parts.last?.contains(UInt8(ascii: "=")) == true {
+            parts.removeLast()
+        }
+        let name = Array(parts.joined(separator: [UInt8(ascii: ";")]))
+        return name.isEmpty ? nil : unescaped(name)
     }
 
     private static func unescaped(_ text: some Collection<UInt8>) -> String {

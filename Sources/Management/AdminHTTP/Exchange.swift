@@ -18,18 +18,7 @@ final class Exchange: Sendable {
     }
 
     private let state = Mutex(State.reading)
-    private let received = Mutex<[UInt8]>([])
-
-    var body: [UInt8] { received.withLock { $0 } }
-
-    /// Adds to the body; false if that would exceed `limit`.
-    func read(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Bool {
-        received.withLock { body in
-            guard body.count + bytes.count <= limit else { return false }
-            body += bytes
-            return true
-        }
-    }
+    let body = Mutex(RequestBody())
 
     /// The connection will be resumed once there is an answer.
     func wait(_ connection: MHDConnection) {

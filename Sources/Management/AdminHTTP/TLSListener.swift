@@ -29,12 +29,19 @@ struct TLSListener: Sendable {
         var pair: [Int32] = [-1, -1]
         let type = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         guard socketpair(AF_UNIX, type, 0, &pair) == 0 else { return client.close() }
-        server.add(pair[0], peerOf: accepted.descriptor)
+        let relayed = RelayedConnection()
+        server.add(pair[0], peerOf: accepted.descriptor, relayed)
         guard let inner = try? loop.adopt(AcceptedConnection(descriptor: pair[1])) else {
             return client.close()
         }
         let address = client.peer
-        let relay = TLSRelay(client: client, server: inner, on: loop, writeTimeout: writeTimeout)
+        let relay = TLSRelay(
+            client: client,
+            server: inner,
+            relayed,
+            on: loop,
+            writeTimeout: writeTimeout
+        )
         Task.immediate(executorPreference: loop) {
             do throws(TLSRefusal) {
                 try await relay.run(tls)

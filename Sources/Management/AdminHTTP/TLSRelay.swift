@@ -1,6 +1,15 @@
 import Bytes
 import Platform
 import Security
+import Synchronization
+
+/// What a relay and the HTTP server share about one connection.
+final class RelayedConnection: Sendable {
+    /// Set before the first byte of a request is relayed.
+    let chain = Mutex<PresentedChain?>(nil)
+    /// The server has responded and ended its side, and the client may still be sending a body.
+    let isDraining = Atomic(false)
+}
 
 /// Terminates the TLS of one connection, and relays its plaintext to and from the HTTP server.
 ///
@@ -13,12 +22,20 @@ final class TLSRelay: @unchecked Sendable {
     /// The client's socket: as it was accepted, and after the handshake the one over TLS.
     private var outer: Socket
     private let inner: Socket
+    private let shared: RelayedConnection
     private let loop: EventLoop
     private let writeTimeout: Int64
 
-    init(client: Socket, server: Socket, on loop: EventLoop, writeTimeout: Int64) {
+    init(
+        client: Socket,
+        server: Socket,
+        _ shared: RelayedConnection,
+        on loop: EventLoop,
+        writeTimeout: Int64
+    ) {
         outer = client
         inner = server
+        self.shared = shared
         self.loop = loop
         self.writeTimeout = writeTimeout
     }
@@ -28,7 +45,9 @@ final class TLSRelay: @unchecked Sendable {
         // The server sends nothing unasked: during the handshake this only notices that it closes.
         let responses = Task.immediate(executorPreference: loop) { await self.relayResponses() }
         do {
-            outer = try await tls.accept(outer, on: loop).socket
+            let connection = try await tls.accept(outer, on: loop)
+            shared.chain.withLock { $0 = connection.chain }
+            outer = connection.socket
         } catch {
             close()
             throw error
@@ -48,7 +67,13 @@ final class TLSRelay: @unchecked Sendable {
     }
 
     private func relayResponses() async {
-        defer { close() }
+        defer {
+            if shared.isDraining.load(ordering: .acquiring) {
+                _ = loop.schedule(after: UploadDrain.timeout) { [weak self] in self?.close() }
+            } else {
+                close()
+            }
+        }
         guard (try? await inner.peek()) != nil else { return }
         let block = ByteStorage(capacity: Self.blockBytes)
         while let bytes = await Self.read(inner, into: block) {

@@ -36,11 +36,12 @@ struct PortExposure {
                     + "or a listener that authenticates clients"
             )
         }
-        return found
+        return found + configuration.registryLoginProblems
     }
 
     var warnings: [String] {
         [openPortsWarning, passwordsWarning, registryWarning].compactMap(\.self) + localBypass
+            + configuration.registryLoginWarnings
     }
 
     /// A Raft port that lets the machine's other users past the authentication of clients.

@@ -140,12 +140,14 @@ struct AdminDoor: Sendable {
 
     static func makeTLS(
         _ configuration: ServerConfiguration,
+        verifiers: [any TLSAcceptor] = [],
         on platform: RealPlatform
     ) throws(ConfigurationError) -> (any TLSAcceptor)? {
         guard let settings = configuration.adminTLSOptions.tls else { return nil }
         do {
             return try ServerTLS(
                 settings,
+                verifiers: verifiers.compactMap { $0 as? ServerTLS },
                 fileSystem: platform.files,
                 worker: platform.makeWorker(name: "admin-tls"),
                 clock: platform.clock

@@ -144,10 +144,10 @@ enum ChronikServer {
         let life = NodeLife(platform: platform, settings: settings)
         // Before anything answers: who hears that the process lives may ask it to end.
         platform.onTermination { life.end() }
-        life.begin {
+        life.begin { [settings] in
             (
                 try await AdminDoor.open(configuration, on: platform),
-                try await RegistryServer.open(configuration, on: platform)
+                try await RegistryServer.open(configuration, settings, on: platform)
             )
         }
         while true { pause() }

@@ -3,6 +3,8 @@ import AdminHTTP
 import Authentication
 import Broker
 import Configuration
+import KafkaServer
+import NodeCore
 import Operations
 import Platform
 import Registry
@@ -19,20 +21,35 @@ struct RegistryServer: Sendable {
     /// `nil` without `schema.registry.addr`.
     static func open(
         _ whole: ServerConfiguration,
+        _ settings: Node.Settings,
         on platform: RealPlatform
     ) async throws -> RegistryServer? {
         let configuration = whole.forRegistryPort
         guard case .at(let address) = configuration.adminAddress else { return nil }
+        let applications = try ListenerLogins(
+            whole.registryLoginListeners.flatMap { name in
+                settings.broker.listeners.filter { $0.name == name }
+            },
+            tokens: settings.tokenValidator,
+            on: platform
+        )
         let routes = RegistryRoutes(
             token: try configuration.readAdminToken().flatMap(AdminToken.init),
             users: !configuration.authenticationIsOn
                 ? .none : configuration.registryAdmitsAnonymous ? .optional : .required,
+            applications: applications,
             hosts: AllowedHosts(configuration.adminHostNames)
         )
-        let tls = try AdminDoor.makeTLS(configuration, on: platform)
+        let tls = try AdminDoor.makeTLS(
+            configuration,
+            verifiers: applications.verifiers,
+            on: platform
+        )
         var limits = AdminServer.Limits()
         // Longer than the registry waits for a leader, so that its own error is the one that is sent.
         limits.deadlineNanoseconds = .seconds(60)
+        // The head must hold a token of the size that listeners take by default.
+        limits.connectionBytes = 80 << 10
         do {
             let server = try await AdminDoor.serve(routes, at: address, tls, limits, on: platform)
             return RegistryServer(

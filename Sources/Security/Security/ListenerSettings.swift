@@ -33,6 +33,15 @@ package struct ListenerSettings: Sendable {
         !securityProtocol.usesSASL && tls?.clientAuthentication != .required
     }
 
+    /// Whether a client's certificate gives its principal; with SASL it never does, as in Kafka.
+    package var takesCertificates: Bool {
+        !securityProtocol.usesSASL && tls.map { $0.clientAuthentication != .none } == true
+    }
+
+    package var takesTokens: Bool {
+        securityProtocol.usesSASL && sasl.mechanisms.contains(.oauthBearer)
+    }
+
     /// Where the clients of this listener are told to connect.
     package var advertisedAddress: SocketAddress {
         guard let advertised else { return address }

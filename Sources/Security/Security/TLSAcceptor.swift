@@ -9,8 +9,23 @@ package protocol TLSAcceptor: Sendable {
     /// Closing `socket` ends the handshake. After an error the caller closes it.
     func accept(_ socket: Socket, on loop: EventLoop) async throws(TLSRefusal) -> TLSConnection
 
+    /// The subject of a certificate that was presented elsewhere, if a handshake here would accept
+    /// it now.
+    ///
+    /// It checks signatures, so it is not called on a loop.
+    func verifiedSubject(of chain: PresentedChain) throws(TLSRefusal) -> String
+
     /// When the certificate in use expires, in seconds since 1970.
     var certificateExpiry: Int64 { get }
+}
+
+/// A client's certificate, whose key it has proved to hold, and the issuers that it sent along.
+///
+/// Nothing in it is verified.
+package struct PresentedChain: Equatable, Sendable {
+    package let pem: [UInt8]
+
+    package init(pem: [UInt8]) { self.pem = pem }
 }
 
 /// A connection whose handshake has succeeded.
@@ -19,8 +34,11 @@ package struct TLSConnection: Sendable {
     package let socket: Socket
     /// The subject of the client's verified certificate, in the form of RFC 2253.
     package let subject: String?
+    /// In place of `subject`, on a port that leaves the verification to listeners.
+    package let chain: PresentedChain?
 
-    package init(socket: Socket, subject: String?) {
+    package init(socket: Socket, subject: String?, chain: PresentedChain? = nil) {
+        self.chain = chain
         self.socket = socket
         self.subject = subject
     }

@@ -29,6 +29,12 @@ package final class ClientTLS: Sendable {
         }
     }
 
+    /// The client's chain and key as PEM, for libcurl; `nil` if it has no certificate.
+    package func identityFile() throws(TLSError) -> MemoryFile? {
+        guard let identity = credentials.identity else { return nil }
+        return try MemoryFile(identity.pem)
+    }
+
     /// Performs the handshake, which closing `socket` ends.
     ///
     /// After an error the caller closes it.

@@ -10,7 +10,7 @@ final class Credentials: @unchecked Sendable {
     /// The longest certificate chain that a client may send, as in Java.
     static let maxClientChainBytes = 32 << 10
     /// The names of more authorities are not sent to clients: they might not fit into the message.
-    private static let maxNamedAuthorities = 64
+    static let maxNamedAuthorities = 64
 
     let context: OpaquePointer
     let contents: Contents

@@ -42,7 +42,8 @@ final class PEMExport: Sendable {
     }
 }
 
-private final class MemoryFile: Sendable {
+/// A file that lasts as long as this object, and only in this process.
+package final class MemoryFile: Sendable {
     private let descriptor = clinux_memory_file()
 
     init(_ bytes: [UInt8]) throws(TLSError) {
@@ -53,7 +54,7 @@ private final class MemoryFile: Sendable {
 
     deinit { close(descriptor) }
 
-    var path: String { "/proc/self/fd/\(descriptor)" }
+    package var path: String { "/proc/self/fd/\(descriptor)" }
 
     /// Atomic for a reader of ``path``.
     func replace(with other: MemoryFile) -> Bool {

@@ -9,18 +9,22 @@ package final class ServerTLS: TLSAcceptor {
 
     let store: CredentialStore
     private let timeoutMilliseconds: Int
+    private let verifiers: [CredentialStore]
 
     /// Reads and checks the files here and now.
     ///
-    /// `worker` reads them later, and the file regions that connections send.
+    /// `worker` reads them later, and the file regions that connections send. With `verifiers`,
+    /// clients are asked for a certificate of those listeners, which the caller has them verify.
     package init(
         _ settings: ListenerTLSSettings,
+        verifiers: [ServerTLS] = [],
         fileSystem: FileSystem,
         worker: Worker,
         clock: any Clock
     ) throws(TLSError) {
         store = try CredentialStore(.listener(settings), fileSystem, worker: worker, clock: clock)
         timeoutMilliseconds = settings.handshakeTimeoutMilliseconds
+        self.verifiers = verifiers.map(\.store)
     }
 
     package var certificateExpiry: Int64 { store.latest.validUntil }
@@ -75,6 +79,9 @@ package final class ServerTLS: TLSAcceptor {
         } catch {
             throw TLSRefusal(error)
         }
+        if !verifiers.isEmpty {
+            ClientChain.request(on: secured.ssl, naming: verifiers.flatMap(\.latest.authorities))
+        }
         do {
             try await secured.handshake()
         } catch {
@@ -83,13 +90,28 @@ package final class ServerTLS: TLSAcceptor {
             linger.cancel()
             throw TLSRefusal(error)
         }
-        guard let certificate = secured.certificate else {
-            return TLSConnection(socket: secured, subject: nil)
+        guard verifiers.isEmpty, let certificate = secured.certificate else {
+            let chain = ClientChain.presented(on: secured)
+            return TLSConnection(socket: secured, subject: nil, chain: chain)
         }
+        return TLSConnection(socket: secured, subject: try Self.subject(of: certificate))
+    }
+
+    package func verifiedSubject(of chain: PresentedChain) throws(TLSRefusal) -> String {
+        let certificate: Certificate
+        do {
+            certificate = try ClientChain.verify(chain, by: store.latest)
+        } catch {
+            throw TLSRefusal(error)
+        }
+        return try Self.subject(of: certificate)
+    }
+
+    private static func subject(of certificate: Certificate) throws(TLSRefusal) -> String {
         guard let subject = certificate.subject else {
             throw .certificate("the subject of the client's certificate is malformed")
         }
-        return TLSConnection(socket: secured, subject: subject)
+        return subject
     }
 }
 

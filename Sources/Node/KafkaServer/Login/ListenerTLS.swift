@@ -67,13 +67,12 @@ package struct ListenerTLS: Sendable {
             return nil
         }
         guard let mapper, let subject = connection.subject else { return connection.socket }
-        guard let name = mapper.name(for: subject), !name.isEmpty else {
-            let reason = "ssl.principal.mapping.rules gives no name for the certificate's subject"
-            loginFailed(client, subject: subject, reason)
+        guard let principal = mapper.principal(for: subject) else {
+            loginFailed(client, subject: subject, PrincipalMapper.noName)
             connection.socket.close()
             return nil
         }
-        client.authenticate(as: Principal(user: String(wireBytes: name.utf8)))
+        client.authenticate(as: principal)
         audit.login(client.identity, mechanism: Self.mechanism)
         return connection.socket
     }
@@ -91,5 +90,14 @@ package struct ListenerTLS: Sendable {
     private func loginFailed(_ client: ClientConnection, subject: String?, _ reason: String) {
         failures.increment()
         audit.loginFailed(client.identity, user: subject, mechanism: Self.mechanism, reason: reason)
+    }
+}
+
+extension PrincipalMapper {
+    static let noName = "ssl.principal.mapping.rules gives no name for the certificate's subject"
+
+    func principal(for subject: String) -> Principal? {
+        guard let name = name(for: subject), !name.isEmpty else { return nil }
+        return Principal(user: String(wireBytes: name.utf8))
     }
 }

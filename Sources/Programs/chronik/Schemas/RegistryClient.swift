@@ -4,6 +4,8 @@ import HTTP
 import JSONParsing
 import KafkaClient
 import Platform
+import Security
+import TLS
 
 /// Requests to a schema registry, in Confluent's HTTP API.
 final class RegistryClient {
@@ -23,7 +25,9 @@ final class RegistryClient {
 
         private var remedy: String? {
             switch (status, code) {
-            case (401, _): "add --registry-user and its password, or --registry-token-file"
+            case (401, _):
+                "add --registry-user and its password, or --registry-token-file; the brokers' token "
+                    + "or certificate goes only to an HTTPS or loopback address that they name"
             case (403, _): "log in as a user whose ACLs allow it; see `chronik acl list`"
             case (_, 40401): "see `chronik schema subjects --deleted`"
             case (_, 40402): "see `chronik schema versions --deleted`"
@@ -40,7 +44,7 @@ final class RegistryClient {
     private static let mediaType = "application/vnd.schemaregistry.v1+json"
 
     /// The first one takes the requests, until it does not respond.
-    private var endpoints: [AdminEndpoint]
+    private var endpoints: [RegistryEndpoint]
     private var hasResponded = false
     private let retryTimeout: Int64
     private let http: any HTTPClient
@@ -99,6 +103,24 @@ final class RegistryClient {
         return value
     }
 
+    private static func authorization(_ login: RegistryEndpoint.Login) async throws -> String? {
+        switch login {
+        case .header(let value): return value
+        case .noHeader: return nil
+        case .oauth(let source):
+            let token: String
+            do {
+                token = try await source.token().value.text
+            } catch {
+                throw CommandError("no token for the registry: \(error)", exitCode: .denied)
+            }
+            guard token.isHeaderValue else {
+                throw CommandError.usage("the SASL token is not one line of printable ASCII")
+            }
+            return "Bearer \(token)"
+        }
+    }
+
     private func sendOnce(
         _ method: HTTPRequest.Method,
         _ path: [String],
@@ -111,7 +133,9 @@ final class RegistryClient {
         url.path += path.map { $0.percentEncoded() }.joined(separator: "/")
         url.query = HTTPURL.encode(query)
         var request = HTTPRequest(method, url)
-        request.headers["authorization"] = endpoint.authorization
+        let login = endpoint.login(for: method)
+        request.headers["authorization"] = try await Self.authorization(login)
+        request.identityFile = endpoint.identity?.path
         request.headers["accept"] = Self.mediaType
         if method != .get { request.headers["content-type"] = Self.mediaType }
         if let body { request.body = ByteSlice(body.text) }
@@ -129,6 +153,9 @@ final class RegistryClient {
             )
         }
         hasResponded = true
+        if response.status == 401, endpoints[0].giveUp(login) {
+            return try await sendOnce(method, path, query, body)
+        }
         let json = response.body.flatMap {
             try? JSONReader.parse(String(decoding: $0.array, as: UTF8.self)[...])
         }

@@ -3,6 +3,8 @@ import Configuration
 import HTTP
 import KafkaClient
 import Platform
+import Security
+import TLS
 
 /// Finds the registry: the URLs of `--registry`, or else those that the brokers name.
 ///
@@ -12,7 +14,7 @@ struct RegistryLocator {
     let context: CommandContext
 
     /// At least one.
-    func endpoints() async throws -> [AdminEndpoint] {
+    func endpoints() async throws -> [RegistryEndpoint] {
         let hasOwnLogin = ConnectionKey.registryLogin.contains { options[$0] != nil }
         let clusterKeys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
         let lendsLogin = !hasOwnLogin && clusterKeys.contains { options[$0] != nil }
@@ -22,30 +24,48 @@ struct RegistryLocator {
                 remedy: "set CHRONIK_REGISTRY_PASSWORD, or add --registry-password-file"
             )
         }
-        guard let given = try options.value(.registry, ValueKind<String>.name("URL").list) else {
-            let named = try await namedByBrokers(sendsCredentials: hasOwnLogin || lendsLogin)
-            guard !named.isEmpty else {
-                throw CommandError(
-                    "no broker that responds names a schema registry",
-                    remedy:
-                        "give its URL with --registry, or set schema.registry.addr on the nodes",
-                    exitCode: .unavailable
-                )
-            }
-            return try named.map { try endpoint($0, lendsLogin: lendsLogin) }
+        let application = hasOwnLogin ? nil : try applicationLogin()
+        let given = try options.value(.registry, ValueKind<String>.name("URL").list)
+        let texts: [String]
+        if let given {
+            texts = given
+            guard lendsLogin || application != nil, options[.brokers] != nil,
+                (try? await survey()) != nil
+            else { return try texts.map { RegistryEndpoint(try endpoint($0, lendsLogin: false)) } }
+        } else {
+            try await survey()
+            texts = try namedByBrokers(sendsCredentials: hasOwnLogin || lendsLogin)
         }
-        var own: [HTTPURL] = []
-        if lendsLogin, options[.brokers] != nil {
-            let named = (try? await namedByBrokers(sendsCredentials: true)) ?? []
-            own = try named.map { try endpoint($0, lendsLogin: false).url }
+        guard !texts.isEmpty else {
+            throw CommandError(
+                "no broker that responds names a schema registry",
+                remedy: "give its URL with --registry, or set schema.registry.addr on the nodes",
+                exitCode: .unavailable
+            )
         }
-        return try given.map { text in
+        let own = try namedByBrokers(sendsCredentials: true).map {
+            try endpoint($0, lendsLogin: false).url
+        }
+        return try texts.map { text in
             let url = try endpoint(text, lendsLogin: false).url
             let isOwn = own.contains {
                 $0.port == url.port && ($0.host == url.host || $0.isLoopback && url.isLoopback)
             }
-            return try endpoint(text, lendsLogin: isOwn)
+            var found = RegistryEndpoint(try endpoint(text, lendsLogin: lendsLogin && isOwn))
+            if isOwn, let (token, identity) = application {
+                found.lend(token: token, identity: identity, isExplicit: HTTPURL(text) != nil)
+            }
+            return found
         }
+    }
+
+    /// The token and the certificate that the brokers get; `nil` without either.
+    private func applicationLogin() throws -> ((any TokenSource)?, MemoryFile?)? {
+        // Settings that the brokers cannot be asked with must not fail a request to another registry.
+        var token: (any TokenSource)?
+        if case .oauthBearer(let source) = try? options.login() { token = source }
+        let identity = (try? options.usesTLS()) == true ? try? options.tls().identityFile() : nil
+        return token == nil && identity == nil ? nil : (token, identity)
     }
 
     private func endpoint(_ text: String, lendsLogin: Bool) throws(CommandError) -> AdminEndpoint {
@@ -66,7 +86,7 @@ struct RegistryLocator {
         return try AdminEndpoint(text, options, of: service)
     }
 
-    private func namedByBrokers(sendsCredentials: Bool) async throws -> [String] {
+    private func survey() async throws {
         let (target, settings) = (context.target, try options.clientSettings())
         let given = try options.brokers()
         if target.adminPorts.isEmpty {
@@ -77,7 +97,11 @@ struct RegistryLocator {
         }
         let others = target.advertised.filter { target.adminPorts[$0] == nil }
         if target.isChronik { try await target.survey(others, settings, on: context.loop) }
-        let all: [String] = (given + target.advertised).flatMap {
+    }
+
+    private func namedByBrokers(sendsCredentials: Bool) throws -> [String] {
+        let target = context.target
+        let all: [String] = (try options.brokers() + target.advertised).flatMap {
             AdminEndpoint.addresses(
                 of: target.registries[$0].map { .bound($0) } ?? .disabled,
                 at: $0,
