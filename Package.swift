@@ -206,7 +206,7 @@ let package = Package(
             ["S3", "KeyStores", "PrincipalMapping", "CTOML", "Arguments", "ServerDefaults"]
         ),
 
-        program("chronik", ["KafkaTLS", "Configuration", "ClusterMetadata", "Schemas"]),
+        program("chronik", ["KafkaTLS", "Configuration", "ClusterMetadata", "SchemaRegistry"]),
         program(
             "chronik-server",
             [
