@@ -13,17 +13,23 @@ struct DecimalNumber: Sendable, Comparable, CustomStringConvertible {
     /// `literal` follows JSON's grammar.
     init(_ literal: String) {
         let mantissa = literal.utf8.prefix { $0 | 0x20 != UInt8(ascii: "e") }
-        let written = literal.utf8.dropFirst(mantissa.count + 1)
-        let isDigit = { (byte: UInt8) in (0x30...0x39).contains(byte) }
-        let power = written.filter(isDigit).reduce(0) { min($0 * 10 + Int($1 - 0x30), 1 << 40) }
-        let fraction = mantissa.drop { $0 != UInt8(ascii: ".") }.dropFirst().count
-        let all = mantissa.filter(isDigit).map { $0 - 0x30 }.drop { $0 == 0 }
+        let all = mantissa.filter(Self.isDigit).map { $0 - 0x30 }.drop { $0 == 0 }
         let zeros = all.reversed().prefix { $0 == 0 }.count
         digits = Array(all.dropLast(zeros))
         isNegative = !all.isEmpty && mantissa.first == UInt8(ascii: "-")
-        let signed = written.first == UInt8(ascii: "-") ? -power : power
-        exponent = all.isEmpty ? 0 : signed - fraction + zeros
+        exponent = all.isEmpty ? 0 : zeros - Self.writtenScale(of: literal)
     }
+
+    /// The decimals of a literal, with trailing zeros, less its exponent.
+    static func writtenScale(of literal: String) -> Int {
+        let mantissa = literal.utf8.prefix { $0 | 0x20 != UInt8(ascii: "e") }
+        let written = literal.utf8.dropFirst(mantissa.count + 1)
+        let power = written.filter(isDigit).reduce(0) { min($0 * 10 + Int($1 - 0x30), 1 << 40) }
+        let fraction = mantissa.drop { $0 != UInt8(ascii: ".") }.dropFirst().count
+        return fraction + (written.first == UInt8(ascii: "-") ? power : -power)
+    }
+
+    private static func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
 
     var isInteger: Bool { exponent >= 0 }
 
@@ -70,11 +76,6 @@ struct DecimalNumber: Sendable, Comparable, CustomStringConvertible {
         guard scale <= 20, let unscaled = scaled(by: scale) else {
             return "\(signedDigits)e\(exponent)"
         }
-        return Self.text(unscaled: unscaled, scale: scale)
-    }
-
-    /// With exactly `scale` decimals.
-    static func text(unscaled: Int128, scale: Int) -> String {
         let plain = String(unscaled.magnitude)
         let padded = String(repeating: "0", count: max(0, scale + 1 - plain.utf8.count)) + plain
         let fraction = scale > 0 ? ".\(padded.suffix(scale))" : ""

@@ -1,3 +1,4 @@
+import Bytes
 import Platform
 
 /// Turns Avro's binary encoding into its JSON encoding, with decimals as numbers.
@@ -26,7 +27,7 @@ struct AvroDecoder {
     private mutating func decode(_ type: AvroType, depth: Int) throws(SchemaError) {
         try budget.spend()
         switch type {
-        case .primitive(let primitive, let decimal, _): try decode(primitive, decimal)
+        case .primitive(let primitive, let logical, _): try decode(primitive, logical)
         case .array(let items, _): try decodeArray(of: items, depth: depth + 1)
         case .map(let values, _): try decodeMap(of: values, depth: depth + 1)
         case .union(let branches):
@@ -40,14 +41,14 @@ struct AvroDecoder {
             case .record(let fields, _): try decodeRecord(fields, depth: depth + 1)
             case .enumeration(let symbols, _, _):
                 try write("\"\(symbols[try index(below: symbols.count, "enum symbol")])\"")
-            case .fixed(let size, let decimal): try write(bytes: take(Int64(size)), decimal)
+            case .fixed(let size, let logical): try write(bytes: take(Int64(size)), logical)
             }
         }
     }
 
     private mutating func decode(
         _ type: AvroType.Primitive,
-        _ decimal: AvroDecimal?
+        _ logical: AvroLogicalType?
     ) throws(SchemaError) {
         switch type {
         case .null: try write("null")
@@ -64,7 +65,7 @@ struct AvroDecoder {
         case .long: try write(String(long()))
         case .float: try write(real: Float(bitPattern: littleEndian()))
         case .double: try write(real: Double(bitPattern: littleEndian()))
-        case .bytes: try write(bytes: take(long()), decimal)
+        case .bytes: try write(bytes: take(long()), logical)
         case .string: try write(JSONText.quoted(string()))
         }
     }
@@ -170,12 +171,33 @@ struct AvroDecoder {
 
     private mutating func write(
         bytes: ArraySlice<UInt8>,
-        _ decimal: AvroDecimal?
+        _ logical: AvroLogicalType?
     ) throws(SchemaError) {
-        if let number = decimal?.text(of: bytes) { return try write(number) }
+        if let logical {
+            if let number = decimal(bytes, logical) { return try write(number.text) }
+            if AvroLogicalType.mayBeText(bytes) {
+                return try write(#"{"hex":"\#(Array(bytes).hexadecimal)"}"#)
+            }
+        }
         var text = ""
         for byte in bytes { text.unicodeScalars.append(Unicode.Scalar(byte)) }
         try write(JSONText.quoted(text))
+    }
+
+    private func decimal(_ bytes: ArraySlice<UInt8>, _ logical: AvroLogicalType) -> AvroDecimal? {
+        switch logical {
+        case .decimal(let precision, let scale):
+            return AvroDecimal(bytes: bytes, scale: scale).flatMap {
+                $0.precision <= precision ? $0 : nil
+            }
+        case .bigDecimal:
+            var inner = AvroDecoder(bytes, definitions: [], limits: budget.limits)
+            guard let unscaled = try? inner.take(inner.long()),
+                let scale = try? Int32(exactly: inner.long()), inner.input.isEmpty
+            else { return nil }
+            return AvroDecimal(bytes: unscaled, scale: Int(scale))
+        case .invalidDecimal, .uuid, .duration: return nil
+        }
     }
 
     private mutating func open(_ text: String, depth: Int) throws(SchemaError) {

@@ -9,7 +9,16 @@ struct AvroEncoder {
         case fieldDefault
     }
 
+    /// How far the values that were written are from their JSON.
+    private enum Loss: Comparable {
+        case none
+        /// Also for a string such as `"NaN"` that became a number.
+        case roundedToDouble
+        case roundedToFloat
+    }
+
     private let definitions: [AvroDefinition]
+    private var loss = Loss.none
     var budget: Budget
     private(set) var output: [UInt8] = []
 
@@ -26,9 +35,17 @@ struct AvroEncoder {
     ) throws(SchemaError) {
         try budget.spend(depth: depth)
         switch (type, json) {
-        case (.primitive(.bytes, let decimal, _), _):
-            try write(counted: bytes(json, source == .document ? decimal : nil))
-        case (.primitive(let primitive, _, _), _): try encode(json, as: primitive)
+        case (.primitive(.bytes, let logical, _), _):
+            try write(counted: bytes(json, logical, from: source))
+        case (.primitive(let primitive, _, let properties), _):
+            guard try encode(json, as: primitive, from: source) else {
+                let logical = ExactJSON.object(properties)["logicalType"]?.stringValue
+                try budget.spend(properties.count / 16)
+                throw Self.expected(
+                    primitive.rawValue + (logical.map { " (\(excerpt($0)))" } ?? ""),
+                    json
+                )
+            }
         case (.array(let type, _), .array(let items)):
             if !items.isEmpty { write(Int64(items.count)) }
             for (position, item) in items.enumerated() {
@@ -54,24 +71,31 @@ struct AvroEncoder {
         }
     }
 
-    private mutating func encode(_ json: ExactJSON, as type: AvroType.Primitive) throws(SchemaError)
-    {
+    /// Returns whether the value is one of that type.
+    private mutating func encode(
+        _ json: ExactJSON,
+        as type: AvroType.Primitive,
+        from source: Source
+    ) throws(SchemaError) -> Bool {
         if case .number(let digits) = json { try budget.spend(digits.utf8.count / 64) }
         switch (type, json) {
-        case (.null, .null): return
-        case (.boolean, .bool(let flag)): return output.append(flag ? 1 : 0)
-        case (.string, .string(let text)): return try write(counted: text.utf8)
+        case (.null, .null): break
+        case (.boolean, .bool(let flag)): output.append(flag ? 1 : 0)
+        case (.string, .string(let text)): try write(counted: text.utf8)
         case (.int, .number(let digits)), (.long, .number(let digits)):
             let exact =
                 Int64(digits) ?? DecimalNumber(digits).scaled(by: 0).flatMap { Int64(exactly: $0) }
-            if let exact, type == .long || Int32(exactly: exact) != nil { return write(exact) }
+            guard let exact, type == .long || Int32(exactly: exact) != nil else { return false }
+            write(exact)
         case (.float, _):
-            if let value: Float = Self.real(json) { return write(littleEndian: value.bitPattern) }
+            guard let value: Float = try real(json, type, from: source) else { return false }
+            write(littleEndian: value.bitPattern)
         case (.double, _):
-            if let value: Double = Self.real(json) { return write(littleEndian: value.bitPattern) }
-        default: break
+            guard let value: Double = try real(json, type, from: source) else { return false }
+            write(littleEndian: value.bitPattern)
+        default: return false
         }
-        throw Self.expected(type.rawValue, json)
+        return true
     }
 
     private mutating func encode(
@@ -85,7 +109,11 @@ struct AvroEncoder {
             try budget.spend(fields.count / 16)
             var values = [ExactJSON?](repeating: nil, count: fields.count)
             for (name, value) in members {
-                if let position = Self.position(of: name, in: positions) {
+                if let position = positions.position(of: name) {
+                    // Two spellings in Unicode are different keys, but one name.
+                    guard values[position] == nil else {
+                        throw SchemaError.data("a repeated key").within(name)
+                    }
                     values[position] = value
                 } else if source == .document {
                     throw SchemaError.data("\(excerpt(definition.name.full)) has no such field")
@@ -95,7 +123,7 @@ struct AvroEncoder {
             try budget.spend(members.count / 4)
             for (field, given) in zip(fields, values) {
                 do throws(SchemaError) {
-                    guard let value = given ?? field.defaultValue else {
+                    guard let value = given ?? field.effectiveDefault else {
                         throw .data("the field is missing and has no default")
                     }
                     try encode(
@@ -109,14 +137,14 @@ struct AvroEncoder {
                 }
             }
         case (.enumeration(_, let positions, _), .string(let symbol)):
-            guard let position = Self.position(of: symbol, in: positions) else {
+            guard let position = positions.position(of: symbol) else {
                 throw Self.expected("a symbol of \(definition.name.full)", json)
             }
             write(Int64(position))
-        case (.fixed(let size, let decimal), _):
-            let bytes = try bytes(json, source == .document ? decimal : nil)
+        case (.fixed(let size, let logical), _):
+            let bytes = try bytes(json, logical, from: source)
             // A decimal is extended by its sign.
-            let padding = json.stringValue == nil ? max(0, size - bytes.count) : 0
+            let padding = if case .number = json { max(0, size - bytes.count) } else { 0 }
             guard padding + bytes.count == size else { throw Self.expected("\(size) bytes", json) }
             try write(repeatElement((bytes.first ?? 0) < 0x80 ? 0 : 0xff, count: padding))
             try write(bytes)
@@ -137,17 +165,28 @@ struct AvroEncoder {
             write(Int64(index))
             return try encode(members[0].value, as: branches[index], from: source, depth: depth + 1)
         }
-        let start = output.count
+        // The first branch that loses nothing, or else the first of those that lose least.
+        let (start, before) = (output.count, loss)
+        defer { loss = max(before, loss) }
+        var best: (loss: Loss, bytes: [UInt8])?
         var failures: [SchemaError] = []
         for (index, branch) in branches.enumerated() where branch.isNull == json.isNull {
             do {
+                loss = .none
                 write(Int64(index))
-                return try encode(json, as: branch, from: source, depth: depth)
+                try encode(json, as: branch, from: source, depth: depth)
+                if loss == .none { return }
+                try budget.spend((output.count - start) / 64)
+                if best.map({ loss < $0.loss }) ?? true { best = (loss, Array(output[start...])) }
             } catch {
                 guard error.kind == .invalidData else { throw error }
                 failures.append(error)
-                output.removeSubrange(start...)
             }
+            output.removeSubrange(start...)
+        }
+        if let best {
+            loss = best.loss
+            return output += best.bytes
         }
         if failures.count == 1 { throw failures[0] }
         let labels = branches.prefix(20).map { $0.label(in: definitions) }
@@ -156,39 +195,102 @@ struct AvroEncoder {
 
     private mutating func bytes(
         _ json: ExactJSON,
-        _ decimal: AvroDecimal?
+        _ logical: AvroLogicalType?,
+        from source: Source
     ) throws(SchemaError) -> [UInt8] {
-        if let decimal, case .number(let digits) = json {
-            try budget.spend(digits.utf8.count / 64)
-            if let bytes = decimal.bytes(of: digits) { return bytes }
-            throw Self.expected(
-                "decimal(\(decimal.precision), \(decimal.scale)) within 128 bits",
-                json
-            )
+        if let logical, source == .document, let bytes = try bytes(json, meaning: logical) {
+            return bytes
         }
         try budget.spend((json.stringValue?.utf8.count ?? 0) / 64)
-        guard let scalars = json.stringValue?.unicodeScalars,
-            scalars.allSatisfy({ $0.value <= 0xff })
-        else {
+        let scalars = json.stringValue?.unicodeScalars
+        let bytes = scalars.flatMap { all in
+            all.allSatisfy { $0.value <= 0xff } ? all.map { UInt8($0.value) } : nil
+        }
+        if let bytes, logical == nil || !AvroLogicalType.mayBeText(bytes) { return bytes }
+        guard let logical, source == .document || bytes != nil else {
             throw Self.expected("bytes, as a string of characters up to U+00FF", json)
         }
-        return scalars.map { UInt8($0.value) }
+        throw .data(
+            source == .document
+                ? "expected \(logical), found \(json.summary); \(logical.remedy)"
+                : "the default \(json.summary) looks like text, but counts as the bytes of a \(logical)"
+        )
     }
 
-    private static func position(of name: String, in positions: [String: Int]) -> Int? {
-        name.utf8.count <= AvroParser.maxNameBytes ? positions[name] : nil
-    }
-
-    private static func real<Real: BinaryFloatingPoint & LosslessStringConvertible>(
-        _ json: ExactJSON
-    ) -> Real? {
-        switch json {
-        case .number(let digits): Real(digits).flatMap { $0.isFinite ? $0 : nil }
-        case .string("NaN"): Real.nan
-        case .string("Infinity"): Real.infinity
-        case .string("-Infinity"): -Real.infinity
-        default: nil
+    /// `nil` unless the value has one of the logical type's own forms.
+    private mutating func bytes(
+        _ json: ExactJSON,
+        meaning logical: AvroLogicalType
+    ) throws(SchemaError) -> [UInt8]? {
+        switch (logical, json) {
+        case (_, .object(let members)) where members.count == 1:
+            guard let digits = json["hex"]?.stringValue else { return nil }
+            try budget.spend(digits.utf8.count / 64)
+            return AvroLogicalType.bytes(hexadecimal: digits.utf8)
+        case (.uuid, .string(let text)): return AvroLogicalType.bytes(uuid: text)
+        case (.decimal(let precision, let scale), .number(let digits)):
+            let number = try decimal(digits, scale: scale, logical)
+            guard number.precision <= precision else { throw Self.expected("\(logical)", json) }
+            return number.bytes
+        case (.bigDecimal, .number(let digits)):
+            let number = try decimal(digits, scale: nil, logical)
+            var inner = AvroEncoder(definitions: [], budget: budget)
+            try inner.write(counted: number.bytes)
+            inner.write(Int64(number.scale))
+            return inner.output
+        default: return nil
         }
+    }
+
+    private mutating func decimal(
+        _ digits: String,
+        scale: Int?,
+        _ logical: AvroLogicalType
+    ) throws(SchemaError) -> AvroDecimal {
+        try budget.spend(digits.utf8.count / 64)
+        guard let number = AvroDecimal(literal: digits, scale: scale) else {
+            throw .data(
+                "\(logical) cannot hold \(excerpt(digits)): it has too many decimals, "
+                    + "or more than \(AvroDecimal.maxDigits) digits"
+            )
+        }
+        try budget.spend(number.precision / 64)
+        return number
+    }
+
+    /// A fraction is rounded to the nearest value, as it must be for 0.1, but never to zero.
+    private mutating func real<Real: BinaryFloatingPoint & LosslessStringConvertible>(
+        _ json: ExactJSON,
+        _ type: AvroType.Primitive,
+        from source: Source
+    ) throws(SchemaError) -> Real? {
+        guard case .number(let digits) = json else {
+            if source == .document { loss = max(loss, .roundedToDouble) }
+            switch json.stringValue {
+            case "NaN": return Real.nan
+            case "Infinity": return Real.infinity
+            case "-Infinity": return -Real.infinity
+            default: return nil
+            }
+        }
+        guard let value = Real(digits), value.isFinite else { return nil }
+        // Every reader rounds a default.
+        guard source == .document else { return value }
+        let wide = Double(value)
+        if digits == wide.description { return value }
+        let number = DecimalNumber(digits)
+        if number == DecimalNumber(wide.description) { return value }
+        if let whole = Int128(exactly: wide), whole == number.scaled(by: 0) { return value }
+        // An exponent marks a number as approximate, and so does a point in its shortest form.
+        let isApproximate =
+            digits.utf8.contains { $0 | 0x20 == UInt8(ascii: "e") }
+            || digits.utf8.contains(UInt8(ascii: ".")) && number == DecimalNumber(value.description)
+        let losesUnits = value.ulp > 1 && !isApproximate
+        guard !losesUnits, !value.isZero else {
+            throw .data("a \(type.rawValue) cannot hold \(excerpt(digits)); the nearest is \(wide)")
+        }
+        loss = max(loss, type == .float ? .roundedToFloat : .roundedToDouble)
+        return value
     }
 
     private static func expected(_ type: String, _ json: ExactJSON) -> SchemaError {

@@ -2,24 +2,37 @@ import JSONParsing
 
 /// Reads Avro schemas, one after the other; each may use the names of those before it.
 ///
-/// Defaults are not checked here: registries hold many schemas with a wrong one.
+/// Defaults are left to `AvroDefaults`: registries hold many schemas with a wrong one.
 struct AvroParser {
     /// Names are compared and printed in single steps, so their length is bounded.
     static let maxNameBytes = 1024
 
     private(set) var definitions: [AvroDefinition] = []
-    private var indexes: [String: Int] = [:]
+    /// Whether a name was used before its definition, which printing then moves.
+    private(set) var hasForwardReferences = false
+    /// Whether a type's second definition had other JSON than its first.
+    private(set) var hasRespelledDefinitions = false
     /// The JSON of each definition.
-    private var sources: [ExactJSON] = []
-    /// How many definitions are those of earlier schemas.
-    private var imported = 0
+    private var sources: [Int: ExactJSON] = [:]
+    private var indexes: [String: Int] = [:]
+    /// The names that are used but not yet defined, with the path of their first use.
+    private var undefined: [Int: [String]] = [:]
+    /// The definitions that are being read.
+    private var open: Set<Int> = []
+    /// The fields that are being read.
+    private var path: [String] = []
     private var budget: Budget
 
     init(limits: SchemaLimits) { budget = Budget(limits) }
 
     mutating func parse(_ text: String) throws(SchemaError) -> AvroType {
-        imported = definitions.count
-        return try type(ExactJSON(schema: text, limits: budget.limits), in: "")
+        let root = try type(ExactJSON(avroSchema: text, limits: budget.limits), in: "")
+        guard let (index, path) = undefined.min(by: { $0.key < $1.key }) else { return root }
+        let error = SchemaError.schema(
+            "the type \(excerpt(definitions[index].name.full)) is unknown; define it, "
+                + "or add a reference to its schema"
+        )
+        throw path.reversed().reduce(error) { $0.within($1) }
     }
 
     private mutating func type(
@@ -35,8 +48,8 @@ struct AvroParser {
         }
         let keyword = try Self.string("type", of: json)
         if let primitive = AvroType.Primitive(rawValue: keyword) {
-            let decimal = primitive == .bytes ? AvroDecimal(json) : nil
-            return .primitive(primitive, decimal, Self.properties(of: json, except: []))
+            let logical = primitive == .bytes ? AvroLogicalType(json) : nil
+            return .primitive(primitive, logical, Self.properties(of: json, except: []))
         }
         switch keyword {
         case "array":
@@ -50,18 +63,38 @@ struct AvroParser {
         }
     }
 
-    private func type(named text: String, in namespace: String) throws(SchemaError) -> AvroType {
+    private mutating func type(
+        named text: String,
+        in namespace: String
+    ) throws(SchemaError) -> AvroType {
         if let primitive = AvroType.Primitive(rawValue: text) {
             return .primitive(primitive, nil, [])
         }
         let name = AvroName(text, in: namespace)
-        guard let index = indexes[name.full] ?? indexes[text] else {
-            throw .schema(
-                "the type \(excerpt(name.full)) is unknown; define it before its first use, "
-                    + "or add a reference to its schema"
-            )
+        let known = [indexes[name.full], indexes[text]].compactMap { $0 }
+        if let index = known.first(where: { undefined[$0] == nil }) ?? indexes[name.full] {
+            return .named(index)
         }
-        return .named(index)
+        try budget.spend(path.count)
+        hasForwardReferences = true
+        undefined[definitions.count] = path
+        return .named(reserve(name))
+    }
+
+    /// A definition has its index before its content, which may use it.
+    private mutating func reserve(_ name: AvroName) -> Int {
+        indexes[name.full] = definitions.count
+        definitions.append(
+            AvroDefinition(
+                name: name,
+                keyword: "record",
+                doc: nil,
+                aliases: [],
+                properties: [],
+                shape: .record([], positions: [:])
+            )
+        )
+        return definitions.count - 1
     }
 
     private mutating func union(
@@ -90,44 +123,49 @@ struct AvroParser {
         let namespace = json["namespace"]?.stringValue ?? enclosing
         let name = AvroName(try Self.string("name", of: json), in: namespace)
         try Self.check(name.simple, length: name.full.utf8.count)
-        guard AvroType.Primitive(rawValue: name.simple) == nil else {
+        guard AvroType.Primitive(rawValue: name.full) == nil else {
             throw .schema("\(name.simple) is a primitive type and cannot be defined")
         }
-        if let index = indexes[name.full] {
-            // Two references may each bring their copy of a type.
-            guard index < imported, sources[index].sorted.text == json.sorted.text else {
-                throw .schema(
-                    "\(excerpt(name.full)) is defined twice; use its name the second time"
-                )
-            }
-            return .named(index)
+        var twice: SchemaError {
+            .schema(
+                "\(excerpt(name.full)) is defined twice, in different ways; use its name, or rename one"
+            )
         }
+        let known = indexes[name.full]
+        let index = known ?? reserve(name)
+        let isFirst = undefined.removeValue(forKey: index) != nil || known == nil
+        guard open.insert(index).inserted else { throw twice }
+        defer { open.remove(index) }
         let aliases = try Self.aliases(of: json)
         try budget.spend(aliases.count * (1 + name.namespace.utf8.count / 16))
         let own = ["enum": ["symbols", "default"], "fixed": ["size"]][keyword] ?? ["fields"]
-        let index = definitions.count
-        indexes[name.full] = index
-        sources.append(json)
-        definitions.append(
-            AvroDefinition(
-                name: name,
-                keyword: keyword,
-                doc: json["doc"]?.stringValue,
-                aliases: aliases.map { AvroName($0, in: name.namespace) },
-                properties: Self.properties(
-                    of: json,
-                    except: own + ["name", "namespace", "doc", "aliases"]
-                ),
-                shape: .record([], positions: [:])
-            )
-        )
         let shape =
             switch keyword {
             case "enum": try Self.enumeration(json)
             case "fixed": try Self.fixed(json)
             default: try record(json, in: name.namespace)
             }
-        definitions[index].shape = shape
+        let definition = AvroDefinition(
+            name: name,
+            keyword: keyword,
+            doc: json["doc"]?.stringValue,
+            aliases: aliases.map { AvroName($0, in: name.namespace) },
+            properties: Self.properties(
+                of: json,
+                except: own + ["name", "namespace", "doc", "aliases"]
+            ),
+            shape: shape
+        )
+        if isFirst {
+            (definitions[index], sources[index]) = (definition, json)
+        } else {
+            guard try definitions[index].isRepeated(by: definition, &budget) else { throw twice }
+            if !hasRespelledDefinitions {
+                let text = json.sorted.text
+                try budget.spend(reading: text)
+                hasRespelledDefinitions = sources[index]?.sorted.text != text
+            }
+        }
         return .named(index)
     }
 
@@ -140,10 +178,13 @@ struct AvroParser {
         }
         var fields: [AvroField] = []
         for entry in list {
+            let name = entry["name"]?.stringValue ?? "field \(fields.count + 1)"
+            path.append(name)
+            defer { path.removeLast() }
             do {
                 fields.append(try field(entry, in: namespace))
             } catch {
-                throw error.within(entry["name"]?.stringValue ?? "field \(fields.count + 1)")
+                throw error.within(name)
             }
         }
         return .record(fields, positions: try Self.positions(of: fields.map(\.name), "field"))
@@ -185,7 +226,7 @@ struct AvroParser {
         guard let size = json["size"]?.integerValue, (0...Int64(Int32.max)).contains(size) else {
             throw .schema("a fixed needs a \"size\" from 0 to \(Int32.max)")
         }
-        return .fixed(size: Int(size), AvroDecimal(json, size: Int(size)))
+        return .fixed(size: Int(size), AvroLogicalType(json, size: Int(size)))
     }
 
     private static func positions(
@@ -202,7 +243,7 @@ struct AvroParser {
         return positions
     }
 
-    /// As in Java's library, any letter counts, and namespaces are free.
+    /// As in Java's library, any letter and digit counts, and namespaces are free.
     private static func check(_ name: String, length: Int) throws(SchemaError) {
         guard length <= maxNameBytes else {
             throw .limit("a name has more than \(maxNameBytes) bytes")
@@ -210,7 +251,8 @@ struct AvroParser {
         let isLetter = { (scalar: Unicode.Scalar) in scalar == "_" || scalar.properties.isAlphabetic
         }
         guard let first = name.unicodeScalars.first, isLetter(first),
-            name.unicodeScalars.allSatisfy({ ("0"..."9").contains($0) || isLetter($0) })
+            name.unicodeScalars.allSatisfy({ $0.properties.numericType == .decimal || isLetter($0) }
+            )
         else {
             throw .schema(
                 "\(ExactJSON.string(name).summary) is not a name: use letters, digits and _, "

@@ -1,6 +1,7 @@
-import JSONParsing
-
 /// The specification's "Schema Resolution", asked of every value that the writer allows.
+///
+/// The verdicts are those of Java's library, which looks at neither logical types nor the values of
+/// defaults. `AvroRisks` does.
 struct AvroResolution {
     private struct Pair: Hashable {
         let reader: Int
@@ -9,7 +10,7 @@ struct AvroResolution {
 
     private let readers: [AvroDefinition]
     private let writers: [AvroDefinition]
-    private var budget: Budget
+    var budget: Budget
     private var verdicts = Verdicts<Pair>()
 
     init(readers: [AvroDefinition], writers: [AvroDefinition], limits: SchemaLimits) {
@@ -34,9 +35,9 @@ struct AvroResolution {
         case (.array(let read, _), .array(let written, _)),
             (.map(let read, _), .map(let written, _)):
             try found.add(compare(read, written, depth: depth + 1), within: "*", &budget)
-        case (.primitive(let read, let decimal, _), .primitive(let written, let writtenDecimal, _))
+        case (.primitive(let read, _, _), .primitive(let written, _, _))
         where Self.reads(read, written):
-            return Self.compare(decimal, writtenDecimal)
+            break
         case (.named(let read), .named(let written)):
             let pair = Pair(reader: read, writer: written)
             if let known = verdicts[pair] { return known }
@@ -65,7 +66,7 @@ struct AvroResolution {
             ?? .init("MISSING_UNION_BRANCH", "the reader's union has no branch for \(label)")
     }
 
-    private mutating func matches(
+    mutating func matches(
         _ reader: AvroType,
         _ writer: AvroType
     ) throws(SchemaError) -> Bool {
@@ -85,7 +86,11 @@ struct AvroResolution {
         _ writer: AvroDefinition
     ) throws(SchemaError) -> Bool {
         try budget.spend(reader.aliases.count)
-        return reader.name.simple == writer.name.simple || reader.aliases.contains(writer.name)
+        // Java's check misses an alias without a namespace in a type that has one.
+        let hasAlias =
+            reader.aliases.contains(writer.name)
+            && (!writer.name.namespace.isEmpty || reader.name.namespace.isEmpty)
+        return reader.name.simple == writer.name.simple || hasAlias
     }
 
     private mutating func compare(
@@ -105,13 +110,23 @@ struct AvroResolution {
         case (.record(let fields, _), .record(let written, let positions)):
             for field in fields {
                 try budget.spend(1 + field.aliases.count)
-                let position =
-                    positions[field.name] ?? field.aliases.compactMap { positions[$0] }.first
-                let reasons =
-                    if let position {
+                let sources = field.sources(in: positions)
+                let reasons: [Incompatibility] =
+                    if sources.count > 1 {
+                        .init(
+                            "AMBIGUOUS_ALIAS",
+                            "the reader's \(excerpt(field.name)) and its aliases name "
+                                + "\(sources.count) fields of the writer; remove an alias"
+                        )
+                    } else if let position = sources.first {
                         try compare(field.type, written[position].type, depth: depth)
+                    } else if field.defaultValue == nil {
+                        .init(
+                            "READER_FIELD_MISSING_DEFAULT_VALUE",
+                            "the writer has no field \(excerpt(field.name)), and the reader's has no default"
+                        )
                     } else {
-                        try checkDefault(of: field, depth: depth)
+                        []
                     }
                 try found.add(reasons, within: field.name, &budget)
             }
@@ -124,33 +139,13 @@ struct AvroResolution {
                 "the reader's enum \(name) has no default and lacks "
                     + excerpt(missing.prefix(50).joined(separator: ", "))
             )
-        case (.fixed(let size, let decimal), .fixed(let writtenSize, let writtenDecimal)):
+        case (.fixed(let size, _), .fixed(let writtenSize, _)):
             let reason = "the reader's \(name) has \(size) bytes and the writer's \(writtenSize)"
-            found +=
-                size == writtenSize
-                ? Self.compare(decimal, writtenDecimal) : .init("FIXED_SIZE_MISMATCH", reason)
+            if size != writtenSize { found += .init("FIXED_SIZE_MISMATCH", reason) }
         default:
             return Self.mismatch("\(reader.keyword) \(name)", "\(writer.keyword) \(writtenName)")
         }
         return found
-    }
-
-    private mutating func checkDefault(
-        of field: AvroField,
-        depth: Int
-    ) throws(SchemaError) -> [Incompatibility] {
-        let rule = "READER_FIELD_MISSING_DEFAULT_VALUE"
-        let missing = "the writer has no field \(excerpt(field.name)), and the reader's "
-        guard let value = field.defaultValue else { return .init(rule, missing + "has no default") }
-        var encoder = AvroEncoder(definitions: readers, budget: budget)
-        defer { budget = encoder.budget }
-        do {
-            try encoder.encode(value, as: field.type, from: .fieldDefault, depth: depth)
-            return []
-        } catch {
-            guard error.kind == .invalidData else { throw error }
-            return .init(rule, missing + "default does not fit its type: \(error)")
-        }
     }
 
     private static func reads(_ reader: AvroType.Primitive, _ writer: AvroType.Primitive) -> Bool {
@@ -160,20 +155,6 @@ struct AvroResolution {
             true
         default: reader == writer
         }
-    }
-
-    /// Another scale would multiply every value by a power of ten.
-    ///
-    /// More precision does no harm.
-    private static func compare(_ reader: AvroDecimal?, _ writer: AvroDecimal?) -> [Incompatibility]
-    {
-        guard let reader, let writer,
-            reader.scale != writer.scale || reader.precision < writer.precision
-        else { return [] }
-        return mismatch(
-            "decimal(\(reader.precision), \(reader.scale))",
-            "decimal(\(writer.precision), \(writer.scale))"
-        )
     }
 
     private static func mismatch(_ reader: String, _ writer: String) -> [Incompatibility] {

@@ -8,7 +8,7 @@ indirect enum AvroType: Sendable {
         case null, boolean, int, long, float, double, bytes, string
     }
 
-    case primitive(Primitive, AvroDecimal?, AvroProperties)
+    case primitive(Primitive, AvroLogicalType?, AvroProperties)
     case array(AvroType, AvroProperties)
     case map(AvroType, AvroProperties)
     case union([AvroType])
@@ -50,7 +50,7 @@ struct AvroDefinition: Sendable {
     enum Shape: Sendable {
         case record([AvroField], positions: [String: Int])
         case enumeration([String], positions: [String: Int], fallback: String?)
-        case fixed(size: Int, AvroDecimal?)
+        case fixed(size: Int, AvroLogicalType?)
     }
 
     let name: AvroName
@@ -58,8 +58,13 @@ struct AvroDefinition: Sendable {
     let keyword: String
     let doc: String?
     let aliases: [AvroName]
-    let properties: AvroProperties
+    var properties: AvroProperties
     var shape: Shape
+
+    /// Empty for an enum or a fixed.
+    var fields: [AvroField] { if case .record(let fields, _) = shape { fields } else { [] } }
+
+    var isRecord: Bool { if case .record = shape { true } else { false } }
 }
 
 struct AvroField: Sendable {
@@ -70,45 +75,35 @@ struct AvroField: Sendable {
     /// `nil` for ascending.
     let order: String?
     let aliases: [String]
-    let properties: AvroProperties
+    var properties: AvroProperties
+
+    /// The positions of the writer's fields that this one names, itself or by an alias.
+    func sources(in positions: [String: Int]) -> Set<Int> {
+        Set(([name] + aliases).compactMap { positions[$0] })
+    }
+
+    /// The default as Java's library takes it, where that of a float or a double may be in quotes.
+    var effectiveDefault: ExactJSON? {
+        guard case .primitive(let primitive, _, _) = type, [.float, .double].contains(primitive),
+            let quoted = defaultValue?.stringValue, quoted.utf8.count <= 400
+        else { return defaultValue }
+        var text = quoted.utf8.drop { $0 <= 0x20 }
+        while let last = text.last, last <= 0x20 { text = text.dropLast() }
+        if let last = text.last, "fFdD".utf8.contains(last) { text = text.dropLast() }
+        let literal = String(decoding: text, as: UTF8.self)
+        let isNumber =
+            text.allSatisfy("0123456789+-.eE".utf8.contains)
+            || ["NaN", "Infinity", "+Infinity", "-Infinity"].contains(literal)
+        guard isNumber, let value = Double(literal) else { return defaultValue }
+        return value.isFinite
+            ? .number(value.description)
+            : .string(value.isNaN ? "NaN" : value < 0 ? "-Infinity" : "Infinity")
+    }
 }
 
-/// The logical type `decimal`: a big-endian integer in two's complement, and a scale.
-struct AvroDecimal: Sendable {
-    private static let maxPrintedScale = 100
-
-    let precision: Int
-    let scale: Int
-
-    /// `nil` also for an invalid one, which the specification says to ignore.
-    init?(_ json: ExactJSON, size: Int? = nil) {
-        guard json["logicalType"]?.stringValue == "decimal",
-            let precision = json["precision"]?.integerValue,
-            let scale = (json["scale"] ?? .number("0")).integerValue,
-            (1...Int64(Int32.max)).contains(precision), (0...precision).contains(scale)
-        else { return nil }
-        let digitsPerBit = 0.301_029_995_663_981_2
-        if let size, Double(precision) > Double(8 * size - 1) * digitsPerBit { return nil }
-        (self.precision, self.scale) = (Int(precision), Int(scale))
+extension [String: Int] {
+    /// Of a field or a symbol. A name that is too long for one is not hashed.
+    func position(of name: String) -> Int? {
+        name.utf8.count <= AvroParser.maxNameBytes ? self[name] : nil
     }
-
-    /// `nil` if the value exceeds the precision or 128 bits.
-    func text(of bytes: ArraySlice<UInt8>) -> String? {
-        guard let first = bytes.first, scale <= Self.maxPrintedScale else { return nil }
-        var value: Int128 = first < 0x80 ? 0 : -1
-        for byte in bytes {
-            guard (value << 8) >> 8 == value else { return nil }
-            value = value << 8 | Int128(byte)
-        }
-        return fits(value) ? DecimalNumber.text(unscaled: value, scale: scale) : nil
-    }
-
-    /// As few bytes as hold the number; `nil` if it would have to be rounded or is too large.
-    func bytes(of literal: String) -> [UInt8]? {
-        guard let value = DecimalNumber(literal).scaled(by: scale), fits(value) else { return nil }
-        let bits = 129 - (value < 0 ? ~value : value).leadingZeroBitCount
-        return (0..<(bits + 7) / 8).reversed().map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
-    }
-
-    private func fits(_ value: Int128) -> Bool { String(value.magnitude).utf8.count <= precision }
 }
