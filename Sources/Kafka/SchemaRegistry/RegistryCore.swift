@@ -118,6 +118,7 @@ package final class RegistryCore {
         let settings = RegistrySettings(
             state: state,
             request: request,
+            access: access,
             isMirrored: isMirrored,
             allowsLevel4: allowsLevel4
         )

@@ -8,7 +8,7 @@ struct SchemaContent {
     struct Reference {
         let name: String
         /// As it was written; without a context it is in that of the schema.
-        let subject: String
+        var subject: String
         var target: SubjectVersion
     }
 
@@ -16,8 +16,9 @@ struct SchemaContent {
     let type: String
     var text: String
     var references: [Reference] = []
-    var metadata: ExactJSON?
-    var ruleSet: ExactJSON?
+    var metadata: ExactJSON? { didSet { annotations = AnnotationKey(metadata, ruleSet) } }
+    var ruleSet: ExactJSON? { didSet { annotations = AnnotationKey(metadata, ruleSet) } }
+    private(set) var annotations: AnnotationKey
 
     static let memberNames = ["schemaType", "references", "metadata", "ruleSet", "schema"]
 
@@ -29,6 +30,7 @@ struct SchemaContent {
         else { return nil }
         (self.type, self.text) = (type, text)
         (metadata, ruleSet) = (json.given("metadata"), json.given("ruleSet"))
+        annotations = AnnotationKey(json.given("metadata"), json.given("ruleSet"))
         for item in listed {
             guard let name = item["name"]?.stringValue, let subject = item["subject"]?.stringValue,
                 let version = item["version"]?.int32Value
@@ -63,29 +65,72 @@ struct SchemaContent {
         )
     }
 
-    /// Equal for equal metadata and rules.
-    var annotations: [UInt8] {
-        Array(ExactJSON.array([metadata ?? .null, ruleSet ?? .null]).sorted.text.utf8)
-    }
-
     /// Equal for schemas that differ only in spelling, metadata and rules.
     func fingerprint(of schema: Schema) -> [UInt8] {
-        HashFunction.sha256.hash(ByteSlice(type + referencesJSON.text + schema.canonicalForm))
+        let targets = references.flatMap {
+            [$0.name, $0.target.subject, String($0.target.version)]
+        }
+        let listed = ExactJSON.array(targets.map(ExactJSON.string)).text
+        return HashFunction.sha256.hash(ByteSlice(type + listed + schema.canonicalForm))
     }
 
-    /// The MD5 of the text, the references, the metadata and the rules, followed by `salt`.
+    /// Equal for Avro schemas that are equal once the types of their references are written out.
+    func writtenOutFingerprint(of schema: Schema) -> [UInt8]? {
+        guard schema.type == .avro, let form = try? schema.text(as: .resolved) else { return nil }
+        return HashFunction.sha256.hash(ByteSlice("written out " + form))
+    }
+
+    /// Without `salt` it is Confluent's: the MD5 of the text, the references, the metadata and the rules.
     func guid(salt: [UInt8] = []) -> SchemaGUID {
         var bytes = Array(text.utf8)
         for reference in references {
             bytes += Array(reference.name.utf8) + reference.subject.utf8
             bytes += SchemaIdentifier.id(reference.target.version).bytes.dropFirst()
         }
-        if metadata != nil || ruleSet != nil { bytes += annotations }
+        bytes += metadata.map { [1] + SchemaMetadata.hashed($0) } ?? []
+        bytes += ruleSet.map { [1] + RuleSet.hashed($0) } ?? []
         let input = ByteSlice(bytes + salt)
         let digest = HashFunction.md5(input) ?? HashFunction.sha256.hash(input)
         guard let guid = SchemaGUID(bytes: digest.prefix(16)) else {
             preconditionFailure("a digest of \(digest.count) bytes")
         }
         return guid
+    }
+}
+
+/// Equal for equal metadata and rules, however they are spelled.
+///
+/// It holds digests, so that a look-up among many versions reads none of their JSON.
+struct AnnotationKey: Hashable {
+    /// Without the version's number; empty for metadata that has nothing else.
+    private var metadata: [UInt8]?
+    private var rules: [UInt8]?
+    /// The metadata's `confluent:version`.
+    private(set) var version: String?
+
+    init(_ metadata: ExactJSON?, _ ruleSet: ExactJSON?) {
+        func digest(_ json: ExactJSON) -> [UInt8] {
+            json.members?.isEmpty == true ? [] : HashFunction.sha256.hash(ByteSlice(json.text))
+        }
+        rules = ruleSet.map { digest((try? RuleSet($0, at: ""))?.json ?? $0.sorted) }
+        guard let metadata else { return }
+        var parsed = try? SchemaMetadata(metadata, at: "")
+        version = parsed?[SchemaMetadata.versionKey]
+        parsed?[SchemaMetadata.versionKey] = nil
+        self.metadata = digest(parsed?.json ?? metadata.sorted)
+    }
+
+    var withoutVersion: Self {
+        var key = self
+        key.version = nil
+        return key
+    }
+
+    /// Whether a request with this key means `stored`: either may leave out the version's number.
+    func finds(_ stored: StoredVersion) -> Bool {
+        let other = stored.content.annotations
+        guard (version == nil) != (other.version == nil) else { return self == other }
+        return rules == other.rules && metadata ?? [] == other.metadata ?? []
+            && (version == nil || version == String(stored.place.version))
     }
 }

@@ -11,84 +11,51 @@ struct SchemaRegistration {
     let access: RegistryAccess
     let skip: IDSkip
 
-    private struct Candidate {
-        let json: ExactJSON
-        /// With the text as it was sent.
-        let content: SchemaContent
-        /// The text that would be stored.
-        let text: String
-        /// Of the text as it was sent, and as it would be stored.
-        let fingerprints: [[UInt8]]
-    }
-
     private var state: RegistryState { settings.state }
     private var request: RegistryRequest { settings.request }
 
-    private func candidate(for subject: String) throws(RegistryError) -> Candidate {
-        let json = try request.json()
-        guard var content = SchemaContent(json, in: QualifiedSubject(subject).context),
-            content.references.count <= SchemaLimits.standard.references
-        else {
-            throw RegistryError(
-                .invalidSchema,
-                "Invalid schema: the body needs 'schema' as a string, and may have "
-                    + "\(SchemaLimits.standard.references) references with name, subject and version."
-            )
-        }
+    /// With each reference bound to a version that the caller may describe.
+    private func resolved(
+        _ sent: SchemaContent,
+        in subject: String
+    ) throws(RegistryError) -> SchemaContent {
+        var content = sent
         // An import brings soft-deleted versions too.
-        let withDeleted =
-            request.flag("deleted") || settings.effectiveMode(of: subject) == .importing
-        for (position, reference) in content.references.enumerated() {
+        let withDeleted = request.flag("deleted") || settings.effectiveMode(of: subject).takesIDs
+        for (position, reference) in sent.references.enumerated() {
             try access.require(.describe, subject: reference.target.subject)
-            guard let target = try? state.find(reference.target, withDeleted: withDeleted) else {
-                throw .unresolved(reference)
+            guard let target = try? state.find(reference.target, withDeleted: withDeleted).place
+            else { throw .unresolved(reference) }
+            content.references[position].target = target
+            guard !target.subject.utf8.elementsEqual(reference.target.subject.utf8) else {
+                continue
             }
-            // The stored spelling may be another.
-            try access.require(.describe, subject: target.place.subject)
-            content.references[position].target = target.place
+            // The subject is stored in another Unicode form.
+            try access.require(.describe, subject: target.subject)
+            content.references[position].subject = target.subject
         }
-        let form = try index.form(of: content, normalized: settings.normalizes(subject), in: state)
-        return Candidate(
-            json: json,
-            content: content,
-            text: form.text,
-            fingerprints: form.fingerprints
-        )
-    }
-
-    /// The newest equal version; a request without metadata and rules matches any.
-    private func match(
-        _ candidate: Candidate,
-        in subject: String,
-        withDeleted: Bool = false
-    ) throws(RegistryError) -> StoredVersion? {
-        let wanted = candidate.content
-        let isPlain = wanted.metadata == nil && wanted.ruleSet == nil
-        let annotations = inheriting(wanted, in: subject).annotations
-        let own = try index.versions(like: candidate.fingerprints, of: subject, in: state).filter {
-            isPlain || $0.content.annotations == annotations
-        }
-        return own.last { !$0.isDeleted } ?? (withDeleted ? own.last : nil)
-    }
-
-    /// Clients apply the rules, such as encryption: a version must not lose them by omission.
-    private func inheriting(_ content: SchemaContent, in subject: String) -> SchemaContent {
-        var content = content
-        let latest = state.versions(of: subject).last?.content
-        content.metadata = content.metadata ?? latest?.metadata
-        content.ruleSet = content.ruleSet ?? latest?.ruleSet
         return content
     }
+
+    private func candidate(
+        _ json: ExactJSON,
+        in subject: String
+    ) throws(RegistryError) -> SchemaCandidate {
+        let content = try SchemaDraft.content(of: json, in: QualifiedSubject(subject).context)
+        return try SchemaCandidate(resolved(content, in: subject), in: subject, settings, index)
+    }
+
+    // MARK: Looking up and testing
 
     func lookUp(in subject: String) throws(RegistryError) -> StoredVersion {
         let withDeleted = request.flag("deleted")
         _ = try state.find(SubjectVersion(subject: subject, version: -1), withDeleted: withDeleted)
-        guard let found = try match(candidate(for: subject), in: subject, withDeleted: withDeleted)
-        else { throw RegistryError(.noSchema, "Schema not found") }
+        let candidate = try candidate(request.json(), in: subject)
+        guard let found = try candidate.match(where: { withDeleted || !$0.isDeleted }) else {
+            throw RegistryError(.noSchema, "Schema not found")
+        }
         return found
     }
-
-    // MARK: Compatibility
 
     func test(_ subject: String, _ version: Int32?) throws(RegistryError) -> ExactJSON {
         var earlier = state.versions(of: subject)
@@ -98,32 +65,59 @@ struct SchemaRegistration {
                 throw RegistryError(.noVersion, "Version \(version) not found.")
             }
         }
-        let messages = try index.violations(
-            of: candidate(for: subject).content,
-            against: version == nil ? earlier : earlier.suffix(1),
-            level: settings.level(of: subject),
-            in: state
-        )
-        let details: Members = [("messages", .array(messages.map { .string($0) }))]
-        return .object(
-            [("is_compatible", .bool(messages.isEmpty))] + (request.flag("verbose") ? details : [])
+        let isVerbose = request.flag("verbose")
+        func verdict(_ messages: [String]) -> ExactJSON {
+            let details: Members = [("messages", .array(messages.map { .string($0) }))]
+            return .object(
+                [("is_compatible", .bool(messages.isEmpty))] + (isVerbose ? details : [])
+            )
+        }
+        let candidate: SchemaCandidate
+        do {
+            candidate = try self.candidate(request.json(), in: subject)
+            if !settings.effectiveMode(of: subject).takesIDs { try candidate.validate() }
+        } catch {
+            guard isVerbose, error.kind == .invalidSchema else { throw error }
+            return verdict([error.message])
+        }
+        return verdict(
+            try candidate.violations(against: version == nil ? earlier : earlier.suffix(1))
         )
     }
 
     // MARK: Registering
 
     func register(in subject: String) throws(RegistryError) -> RegistryDecision {
-        let candidate = try candidate(for: subject)
-        let id = try number("id", in: candidate.json, least: 0)
-        let version = try number("version", in: candidate.json, least: 1)
-        if let known = try match(candidate, in: subject), id ?? known.id == known.id,
-            version ?? known.place.version == known.place.version
-        {
-            return RegistryDecision(response: .object(known.members))
+        let (context, latest) = (
+            QualifiedSubject(subject).context, state.versions(of: subject).last
+        )
+        let isImport = settings.effectiveMode(of: subject).takesIDs
+        var draft = try SchemaDraft(request.json(), in: context, after: isImport ? nil : latest)
+        if !draft.isStoredText { draft.content = try resolved(draft.content, in: subject) }
+        return try register(draft, in: subject, takingTagsOf: isImport ? nil : latest)
+    }
+
+    /// Registers the schema of a version with other tags, metadata or rules as the next version.
+    func changeTags(of place: SubjectVersion) throws(RegistryError) -> RegistryDecision {
+        let base = try state.find(place, withDeleted: false)
+        let draft = try SchemaDraft(request.json(), tagging: base, in: state)
+        return try register(draft, in: base.place.subject, takingTagsOf: nil)
+    }
+
+    private func register(
+        _ draft: SchemaDraft,
+        in subject: String,
+        takingTagsOf previous: StoredVersion?
+    ) throws(RegistryError) -> RegistryDecision {
+        let content = try tagged(draft, after: previous)
+        let candidate = try SchemaCandidate(content, in: subject, settings, index)
+        let known = try candidate.match(needsConfig: draft.id == nil) {
+            draft.accepts($0, latest: candidate.versions.last)
         }
+        if let known { return RegistryDecision(response: .object(known.members)) }
         try settings.requireWritable(subject)
-        guard (id != nil) == (settings.effectiveMode(of: subject) == .importing) else {
-            let mode = id == nil ? "read-write mode; an import needs an id" : "import mode"
+        guard (draft.id != nil) == settings.effectiveMode(of: subject).takesIDs else {
+            let mode = draft.id == nil ? "read-write mode; an import needs an id" : "import mode"
             throw RegistryError(.notPermitted, "Subject \(subject) is not in \(mode)")
         }
         let all = state.versions(of: subject, withDeleted: true)
@@ -134,17 +128,18 @@ struct SchemaRegistration {
                 "A subject has at most \(Self.maxVersions) versions; delete some permanently."
             )
         }
-        let place = SubjectVersion(subject: subject, version: version ?? last + 1)
+        let number = if case .exactly(let number) = draft.version { number } else { last + 1 }
+        let place = SubjectVersion(subject: subject, version: number)
         let added: StoredVersion
         var skipped: [RegistryRecord] = []
-        if let id {
-            added = try imported(candidate, id: id, at: place)
+        if let id = draft.id {
+            added = try imported(candidate, id: id, guid: draft.guid, at: place)
         } else {
             guard place.version == last + 1 else {
                 throw RegistryError(.invalidSchema, "Version is not one more than previous version")
             }
             precondition(state[place] == nil, "\(place) exists, though the last version is \(last)")
-            (added, skipped) = try evolved(candidate, at: place)
+            (added, skipped) = try evolved(candidate, from: draft, at: place)
         }
         return RegistryDecision(
             response: .object(added.members),
@@ -153,46 +148,56 @@ struct SchemaRegistration {
         )
     }
 
-    /// Below `least` it stands for none.
-    private func number(
-        _ name: String,
-        in json: ExactJSON,
-        least: Int32
-    ) throws(RegistryError) -> Int32? {
-        guard let given = json.given(name) else { return nil }
-        guard let number = given.int32Value else {
-            throw RegistryError(.invalidSchema, "'\(name)' must be an integer up to \(Int32.max).")
+    /// The request's own changes come last, so that it can remove a tag that is propagated.
+    private func tagged(
+        _ draft: SchemaDraft,
+        after previous: StoredVersion?
+    ) throws(RegistryError) -> SchemaContent {
+        var propagated: [TaggedEntity] = []
+        if draft.propagatesTags, let previous {
+            propagated = try index.derive("tags to propagate", from: previous.content, in: state) {
+                try $0.taggedEntities()
+            }
         }
-        return number < least ? nil : number
+        let changes = propagated.map(TagChange.add) + draft.tagChanges
+        guard !changes.isEmpty else { return draft.content }
+        var content = draft.content
+        let job = "tagged after \(previous?.guid.description ?? "")"
+        content.text = try index.derive(job, from: draft.content, in: state) {
+            try $0.text(after: changes)
+        }
+        return content
     }
 
     private func evolved(
-        _ candidate: Candidate,
+        _ candidate: SchemaCandidate,
+        from draft: SchemaDraft,
         at place: SubjectVersion
     ) throws(RegistryError) -> (StoredVersion, skipped: [RegistryRecord]) {
-        let subject = place.subject
-        let earlier = state.versions(of: subject)
-        let messages = try index.violations(
-            of: candidate.content,
-            against: earlier,
-            level: settings.level(of: subject),
-            in: state
-        )
+        var content = try candidate.completed()
+        content.text = candidate.text
+        // A node of 0.3.0 would pass the number on to the next version unchanged.
+        if content.annotations.version != nil || (draft.version != .any && settings.allowsLevel4) {
+            var metadata = try SchemaMetadata.checked(
+                content.metadata ?? .object([]),
+                at: "metadata"
+            )
+            metadata[SchemaMetadata.versionKey] = String(place.version)
+            content.metadata = try SchemaMetadata.checked(metadata.json, at: "metadata").json
+        }
+        if !draft.isStoredText { try candidate.validate() }
+        let messages = try candidate.violations(against: candidate.versions)
         guard messages.isEmpty else {
             throw RegistryError(
                 .incompatible,
                 "Schema being registered is incompatible with an earlier schema for subject "
-                    + "\"\(subject)\" at the level \(settings.level(of: subject).rawValue): "
+                    + "\"\(place.subject)\" at the level \(candidate.config.level.rawValue): "
                     + messages.joined(separator: "; ")
             )
         }
-        var content = inheriting(candidate.content, in: subject)
-        content.text = candidate.text
-        let annotations = content.annotations
-        let same = try index.versions(like: candidate.fingerprints, in: state)
-            .filter { $0.place.context == place.context }.filter {
-                $0.content.annotations == annotations
-            }
+        let same = try candidate.equalVersions(of: nil).filter {
+            $0.content.annotations == content.annotations
+        }
         if let same = same.min(by: { $0.id < $1.id }) {
             return (StoredVersion(place, id: same.id, guid: same.guid, same.content), [])
         }
@@ -201,8 +206,9 @@ struct SchemaRegistration {
     }
 
     private func imported(
-        _ candidate: Candidate,
+        _ candidate: SchemaCandidate,
         id: Int32,
+        guid: SchemaGUID?,
         at place: SubjectVersion
     ) throws(RegistryError) -> StoredVersion {
         // Ids are the whole cluster's: one that was deleted may still be in any topic's records.
@@ -213,36 +219,66 @@ struct SchemaRegistration {
                 "Version \(place.version) of '\(place.subject)' has another schema."
             )
         }
+        let content = candidate.content
         guard state.holders[ContextID(context: place.context, id: id)] != nil else {
-            return version(place, id: id, candidate.content)
-        }
-        let annotations = candidate.content.annotations
-        let same = try index.versions(like: candidate.fingerprints, in: state)
-            .filter { $0.place.context == place.context }.first {
-                $0.id == id && $0.content.annotations == annotations
+            guard let guid else { return version(place, id: id, content) }
+            guard holders(of: guid).allSatisfy({ isSame($0.content, content) }) else {
+                throw RegistryError(
+                    .notPermitted,
+                    "The GUID \(guid) names another schema; import without 'guid'."
+                )
             }
+            return StoredVersion(place, id: id, guid: guid, content)
+        }
+        let same = try candidate.equalVersions(of: nil).first {
+            $0.id == id && $0.content.annotations == content.annotations
+        }
         guard let same else {
             throw RegistryError(
                 .notPermitted,
                 "Overwrite new schema with id \(id) is not permitted."
             )
         }
+        guard guid ?? same.guid == same.guid else {
+            throw RegistryError(
+                .notPermitted,
+                "The id \(id) has the GUID \(same.guid); import without 'guid'."
+            )
+        }
         return StoredVersion(place, id: id, guid: same.guid, same.content)
     }
 
-    /// One text may be two schemas, in two formats, and MD5 has collisions: a GUID names one id.
+    // MARK: GUIDs
+
+    /// A GUID names one schema, and one id in a context.
+    ///
+    /// One text may be two schemas, by its type or by what its references are in a context, and MD5
+    /// has collisions.
     private func version(
         _ place: SubjectVersion,
         id: Int32,
         _ content: SchemaContent
-    )
-        -> StoredVersion
-    {
+    ) -> StoredVersion {
         var (guid, salt) = (content.guid(), [UInt8]())
-        while state.ids[guid]?.contains(where: { $0.context == place.context }) == true {
+        while holders(of: guid).contains(where: {
+            $0.place.context == place.context || !isSame($0.content, content)
+        }) {
             salt += SchemaIdentifier.id(id).bytes
             guid = content.guid(salt: salt)
         }
         return StoredVersion(place, id: id, guid: guid, content)
+    }
+
+    /// One version for each id that has the GUID.
+    private func holders(of guid: SchemaGUID) -> [StoredVersion] {
+        Set(state.ids[guid] ?? []).compactMap { state.holders[$0]?.first.flatMap { state[$0] } }
+    }
+
+    private func isSame(_ a: SchemaContent, _ b: SchemaContent) -> Bool {
+        a.type == b.type && a.annotations == b.annotations
+            && a.text.utf8.elementsEqual(b.text.utf8)
+            && a.references.elementsEqual(b.references) {
+                $0.name == $1.name && state[$0.target]?.guid == state[$1.target]?.guid
+            }
     }
 }
