@@ -28,12 +28,12 @@ package struct ResolvedSchema: Sendable {
 /// The schema registry without I/O: it replays records, and decides requests.
 ///
 /// A decision changes nothing. It holds if its records are appended right after those replayed so far.
-/// It parses and compares schemas, so it belongs on a worker.
+/// It parses no schema: what needs one is a job, which ``attempt(knowing:_:)`` hands to the caller.
 package final class RegistryCore {
     package struct Statistics: Sendable {
         package var subjects = 0, versions = 0, bytes = 0
         package var skippedRecords = 0, conflicts = 0, parsedSchemas = 0
-        package var needsRepair = false
+        package var needsRepair = false, needsIndexing = false
 
         package init() {}
     }
@@ -45,8 +45,8 @@ package final class RegistryCore {
     /// Beyond `memoryBytes` nothing new is registered.
     package init(memoryBytes: Int) {
         self.memoryBytes = memoryBytes
-        // A parsed schema is many times as large as its text.
-        index = SchemaIndex(cacheBytes: memoryBytes / 64)
+        // A parsed schema is up to about 64 times as large as its text.
+        index = SchemaIndex(cacheBytes: memoryBytes / 4 / 64)
     }
 
     package func apply(_ record: RegistryRecord) { state.apply(record) }
@@ -69,7 +69,8 @@ package final class RegistryCore {
         var all = Statistics()
         (all.subjects, all.versions) = (state.subjects.count, state.versionCount)
         (all.skippedRecords, all.conflicts) = (state.skippedRecords, state.conflicts)
-        (all.bytes, all.parsedSchemas) = (state.byteCount, index.parseCount)
+        (all.bytes, all.parsedSchemas) = (state.byteCount, index.cache.parseCount)
+        all.needsIndexing = index.hasPending
         all.needsRepair = !repairs.isEmpty
         return all
     }
@@ -84,7 +85,40 @@ package final class RegistryCore {
     private func updateIndex() {
         index.update(state.touched, in: state)
         state.touched = []
-        index.begin()
+    }
+
+    /// The next job that parses replayed versions; `nil` once all are indexed.
+    package func nextIndexJob() -> SchemaJob? {
+        updateIndex()
+        return index.nextJob(for: nil, in: state)
+    }
+
+    /// Runs `body`, which calls `decide` or `schema`, with what its request's jobs have found.
+    package func attempt<Value: Sendable>(
+        knowing findings: SchemaFindings,
+        _ body: () throws -> Value
+    ) throws -> RegistryStep<Value> {
+        (index.findings, index.needed) = (findings, [])
+        defer { (index.findings, index.needed) = (SchemaFindings(), []) }
+        let result = Result(catching: body)
+        return index.needed.isEmpty ? .done(try result.get()) : .needs(index.needed)
+    }
+
+    /// Attempts `body` and runs its jobs, for a caller that has no workers.
+    package func complete<Value: Sendable>(
+        _ body: () throws -> Value
+    ) throws(RegistryError) -> Value {
+        let findings = SchemaFindings()
+        do {
+            while true {
+                switch try attempt(knowing: findings, body) {
+                case .done(let value): return value
+                case .needs(let jobs): for job in jobs { job.run() }
+                }
+            }
+        } catch {
+            throw error as? RegistryError ?? RegistryError(.store, "\(error)")
+        }
     }
 
     package func schema(

@@ -1,4 +1,5 @@
 import Schemas
+import Synchronization
 
 /// A schema that records of a topic may name.
 package struct SchemaAdmission: Sendable, Hashable {
@@ -17,48 +18,42 @@ package struct SchemaAdmission: Sendable, Hashable {
     }
 }
 
-/// Parses stored schemas, and finds them by their parsed form.
+/// Finds stored schemas by their parsed form.
+///
+/// It parses nothing itself: a version is pending until a job has summarized it.
 final class SchemaIndex {
-    /// The text that one request may parse and compare.
-    static let bytesPerRequest = 64 << 20
-    private static let longestChain = 100
-
     private struct Entry {
-        let fingerprint: [UInt8]?
-        let admissions: [SchemaAdmission]
+        var fingerprint: [UInt8]?
+        var admissions: [SchemaAdmission] = []
     }
 
-    private let cacheBytes: Int
-    private var cache: [SubjectVersion: Schema] = [:]
-    private var cachedBytes = 0
-    private var spentBytes = 0
-    private var entries: [SubjectVersion: Entry] = [:]
-    private var byFingerprint: [[UInt8]: Set<SubjectVersion>] = [:]
-    /// Versions that do not parse, and might once their references have come.
-    private var unresolved: Set<SubjectVersion> = []
+    let cache: ParsedSchemas
+    /// Those of the request that is being decided.
+    var findings = SchemaFindings()
+    /// The jobs that this request has asked for.
+    var needed: [SchemaJob] = []
     /// Since they were last taken; several versions may admit the same.
     var admissionChanges: [(admission: SchemaAdmission, count: Int)] = []
-    /// How many schemas were parsed.
-    private(set) var parseCount = 0
+    /// The versions that do not parse, with the reason.
+    private(set) var unparsed: [SubjectVersion: String] = [:]
+    /// Of the versions whose references exist.
+    private var sources: [SubjectVersion: SchemaSource] = [:]
+    /// During an update: one that turns out equal is kept, with its summary.
+    private var replaced: [SubjectVersion: SchemaSource] = [:]
+    private var entries: [SubjectVersion: Entry] = [:]
+    private var byFingerprint: [[UInt8]: Set<SubjectVersion>] = [:]
+    private var pending: [String: Set<Int32>] = [:]
+    /// Those of `pending`, the newest last, among others that no longer are.
+    private var queues: [SchemaJob.Kind: [SubjectVersion]] = [:]
 
-    init(cacheBytes: Int) { self.cacheBytes = cacheBytes }
+    init(cacheBytes: Int) { cache = ParsedSchemas(textBytes: cacheBytes) }
 
-    /// Begins a request.
-    ///
-    /// Only here is the cache emptied, so that one request parses nothing twice.
-    func begin() {
-        spentBytes = 0
-        if cachedBytes > cacheBytes { (cache, cachedBytes) = ([:], 0) }
-    }
+    var hasPending: Bool { !pending.isEmpty }
 
-    func spend(_ bytes: Int) throws(RegistryError) {
-        spentBytes += bytes
-        guard spentBytes > Self.bytesPerRequest else { return }
-        throw RegistryError(
-            .invalidSchema,
-            "The request would parse and compare more than \(Self.bytesPerRequest) bytes of "
-                + "schemas; delete old versions, or use a level that is not transitive."
-        )
+    /// The error ends the decision; one that goes on regardless is dropped all the same.
+    func need(_ job: SchemaJob) -> RegistryError {
+        needed.append(job)
+        return RegistryError(.store, "The request needs a job of the kind \(job.kind.rawValue).")
     }
 
     /// The versions with one of these fingerprints, in order; of all subjects if none is given.
@@ -67,100 +62,63 @@ final class SchemaIndex {
         of subject: String? = nil,
         in state: RegistryState
     ) throws(RegistryError) -> [StoredVersion] {
-        Set(fingerprints.flatMap { byFingerprint[$0] ?? [] })
+        if let job = nextJob(for: subject, in: state) { throw need(job) }
+        return Set(fingerprints.flatMap { byFingerprint[$0] ?? [] })
             .filter { $0.subject == subject ?? $0.subject }.sorted().compactMap { state[$0] }
     }
 
-    /// The text that would be stored, and the fingerprints of it and of the text as it is.
-    func form(
-        of content: SchemaContent,
-        normalized: Bool,
-        in state: RegistryState
-    ) throws(RegistryError) -> (text: String, fingerprints: [[UInt8]]) {
-        let schema = try parse(content, in: state)
-        var stored = content
-        stored.text = normalized ? schema.normalizedText : schema.text
-        let isSame = stored.text.utf8.elementsEqual(content.text.utf8)
-        let forms = isSame ? [schema] : [schema, try parse(stored, in: state)]
-        return (stored.text, forms.map(content.fingerprint))
-    }
+    // MARK: Sources
 
-    /// What `body` makes of the parsed schema.
-    ///
-    /// Within one request, `name` and `content` must determine it.
-    func derive<Value: Sendable>(
-        _ name: String,
-        from content: SchemaContent,
-        in state: RegistryState,
-        _ body: @escaping @Sendable (Schema) throws -> Value
-    ) throws(RegistryError) -> Value {
-        let schema = try parse(content, in: state)
-        do {
-            return try body(schema)
-        } catch {
-            throw error as? RegistryError
-                ?? RegistryError(.invalidSchema, "Invalid schema: \(error)")
-        }
-    }
-
-    func schema(
+    func source(
         of version: StoredVersion,
         in state: RegistryState,
         depth: Int = 0
-    ) throws(RegistryError) -> Schema {
-        if let known = cache[version.place] { return known }
-        let schema = try parse(version.content, in: state, depth: depth)
-        cache[version.place] = schema
-        cachedBytes += 256 + version.content.text.utf8.count
-        return schema
+    ) throws(RegistryError) -> SchemaSource {
+        if let known = sources[version.place] { return known }
+        var source = try source(of: version.content, in: state, depth: depth)
+        if let old = replaced[version.place], old == source { source = old }
+        sources[version.place] = source
+        return source
     }
 
-    func parse(
-        _ content: SchemaContent,
+    func source(
+        of content: SchemaContent,
         in state: RegistryState,
         depth: Int = 0
-    ) throws(RegistryError) -> Schema {
-        guard let type = SchemaType(rawValue: content.type) else {
-            throw RegistryError(
-                .invalidSchema,
-                "Invalid schema type '\(content.type.prefix(64))'; expected AVRO, JSON or PROTOBUF."
-            )
-        }
-        guard depth <= Self.longestChain else {
-            throw RegistryError(
-                .invalidSchema,
-                "Invalid schema: a chain of more than \(Self.longestChain) references."
-            )
-        }
-        var references: [SchemaReference] = []
+    ) throws(RegistryError) -> SchemaSource {
+        var references: [SchemaSource] = []
         for reference in content.references {
             guard let target = state[reference.target] else { throw .unresolved(reference) }
-            let schema = try schema(of: target, in: state, depth: depth + 1)
-            references.append(SchemaReference(name: reference.name, schema: schema))
+            guard depth + (sources[target.place]?.height ?? 0) < SchemaSource.longestChain else {
+                throw RegistryError(
+                    .invalidSchema,
+                    "Invalid schema: a chain of more than \(SchemaSource.longestChain) references."
+                )
+            }
+            references.append(try source(of: target, in: state, depth: depth + 1))
         }
-        try spend(content.text.utf8.count)
-        parseCount += 1
-        do {
-            return try Schema(type, text: content.text, references: references)
-        } catch {
-            throw RegistryError(error)
-        }
+        return SchemaSource(content, references: references)
     }
 
-    /// Follows changes of the state.
+    // MARK: Following the state
+
     func update(_ touched: [SubjectVersion], in state: RegistryState) {
         guard !touched.isEmpty else { return }
-        // Cached schemas hold the parsed form of what they refer to.
-        if touched.contains(where: { cache[$0] != nil }) { (cache, cachedBytes) = ([:], 0) }
-        for place in unresolved.union(touched).sorted() {
-            begin()
-            remove(place)
-            if let version = state[place] { add(version, in: state) }
+        // A source holds those of its references, and one that was missing may have come.
+        var (stale, left) = (Set<SubjectVersion>(), touched)
+        while let place = left.popLast() {
+            if stale.insert(place).inserted { left += state.referrers[place] ?? [] }
         }
+        let places = stale.sorted()
+        for place in places { remove(place) }
+        for version in places.compactMap({ state[$0] }) { add(version, in: state) }
+        replaced = [:]
     }
 
     private func remove(_ place: SubjectVersion) {
-        unresolved.remove(place)
+        replaced[place] = sources.removeValue(forKey: place)
+        unparsed[place] = nil
+        endPending(place)
         guard let old = entries.removeValue(forKey: place) else { return }
         admissionChanges += old.admissions.map { ($0, -1) }
         guard let fingerprint = old.fingerprint else { return }
@@ -168,17 +126,94 @@ final class SchemaIndex {
         if byFingerprint[fingerprint]?.isEmpty == true { byFingerprint[fingerprint] = nil }
     }
 
+    private func endPending(_ place: SubjectVersion) {
+        pending[place.subject]?.remove(place.version)
+        if pending[place.subject]?.isEmpty == true { pending[place.subject] = nil }
+    }
+
     private func add(_ version: StoredVersion, in state: RegistryState) {
-        let schema = try? schema(of: version, in: state)
-        if schema == nil, !version.content.references.isEmpty { unresolved.insert(version.place) }
-        let entry = Entry(
-            fingerprint: schema.map(version.content.fingerprint),
-            admissions: Self.admissions(of: version, recordName: schema?.recordName)
-        )
-        let old = entries.updateValue(entry, forKey: version.place)
-        precondition(old == nil, "\(version.place) is indexed twice")
-        admissionChanges += entry.admissions.map { ($0, 1) }
-        if let key = entry.fingerprint { byFingerprint[key, default: []].insert(version.place) }
+        let place = version.place
+        precondition(entries[place] == nil, "\(place) is indexed twice")
+        admit(version, recordName: nil)
+        do {
+            _ = try source(of: version, in: state)
+        } catch {
+            return unparsed[place] = error.message
+        }
+        pending[place.subject, default: []].insert(place.version)
+        guard let source = unsummarized(place, in: state) else { return }
+        queues[source.isSmall ? .smallParse : .largeParse, default: []].append(place)
+    }
+
+    private func admit(_ version: StoredVersion, recordName: String?) {
+        let admissions = Self.admissions(of: version, recordName: recordName)
+        let old = exchange(&entries[version.place, default: Entry()].admissions, with: admissions)
+        guard old != admissions else { return }
+        admissionChanges += old.map { ($0, -1) } + admissions.map { ($0, 1) }
+    }
+
+    /// The source of a version that still needs a job; one that has had it is indexed now.
+    private func unsummarized(_ place: SubjectVersion, in state: RegistryState) -> SchemaSource? {
+        guard pending[place.subject]?.contains(place.version) == true,
+            let source = sources[place], let version = state[place]
+        else { return nil }
+        switch source.summary.withLock({ $0 }) {
+        case nil: return source
+        case .failure(let error): unparsed[place] = error.message
+        case .success(let summary):
+            entries[place]?.fingerprint = summary.fingerprint
+            byFingerprint[summary.fingerprint, default: []].insert(place)
+            admit(version, recordName: summary.recordName)
+        }
+        endPending(place)
+        return nil
+    }
+
+    /// The next job for the pending versions of `subject`, or of all; `nil` once none is left.
+    func nextJob(for subject: String?, in state: RegistryState) -> SchemaJob? {
+        if let subject {
+            return job(
+                for: (pending[subject] ?? []).sorted(by: >).map {
+                    SubjectVersion(subject: subject, version: $0)
+                },
+                in: state
+            )
+        }
+        for kind in [SchemaJob.Kind.smallParse, .largeParse] {
+            while let last = queues[kind]?.last, unsummarized(last, in: state) == nil {
+                queues[kind]?.removeLast()
+            }
+            if let job = job(for: (queues[kind] ?? []).reversed(), in: state) { return job }
+        }
+        return nil
+    }
+
+    /// For one large schema, or for as many small ones as make one small job.
+    private func job(
+        for places: some Sequence<SubjectVersion>,
+        in state: RegistryState
+    ) -> SchemaJob? {
+        var (batch, bytes) = ([SchemaSource](), 0)
+        for place in places {
+            guard let source = unsummarized(place, in: state) else { continue }
+            bytes += source.size
+            guard batch.isEmpty || bytes <= SchemaJob.smallBytes else { break }
+            batch.append(source)
+        }
+        guard let first = batch.first else { return nil }
+        return SchemaJob(kind: first.isSmall ? .smallParse : .largeParse) { [batch, cache] in
+            // Several requests may have asked for the same.
+            for source in batch where source.summary.withLock({ $0 == nil }) {
+                var parser = SchemaParser(cache: cache)
+                let summary = Result { () throws(RegistryError) in try parser.parse(source) }.map {
+                    SchemaSource.Summary(
+                        fingerprint: source.content.fingerprint(of: $0),
+                        recordName: $0.recordName
+                    )
+                }
+                source.summary.withLock { $0 = summary }
+            }
+        }
     }
 
     private static func admissions(

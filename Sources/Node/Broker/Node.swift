@@ -141,7 +141,7 @@ package final class Node: Sendable {
             table: partitions.schemas,
             audit: clients.audit,
             metrics: metrics,
-            makeWorker: { [platform = boot.platform] in platform.makeWorker(name: "schemas") }
+            makeWorker: { [platform = boot.platform] in platform.makeWorker(name: $0) }
         )
         await registry.start(calls: boot.calls)
         console = ConsoleSources(

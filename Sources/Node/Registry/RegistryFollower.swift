@@ -20,14 +20,15 @@ actor RegistryFollower: LoopActor {
     private let log: SchemaLog
     private let replica: RegistryReplica
     private let monitor: RegistryMonitor
-    private let makeWorker: @Sendable () -> Worker
-    /// Most clusters have no registry, and need no thread for it.
-    private lazy var worker = makeWorker()
+    private let workers: SchemaWorkers
     /// The replica's, as of the last read.
     private(set) var position: SchemaLog.Position?
     private var lastRead: Int64 = 0
     private var waiting: [(confirms: Bool, done: UnsafeContinuation<RegistryError?, Never>)] = []
     private var isReading = false
+    private var isIndexing = false
+    /// Versions have come since indexing last began.
+    private var wantsIndexing = false
     private var isStopped = false
 
     init(
@@ -36,23 +37,23 @@ actor RegistryFollower: LoopActor {
         owner: SchemasTopicOwner,
         monitor: RegistryMonitor,
         loop: EventLoop,
-        makeWorker: @escaping @Sendable () -> Worker
+        workers: SchemaWorkers
     ) {
         self.replica = replica
         self.log = log
         self.owner = owner
         self.monitor = monitor
         self.loop = loop
-        self.makeWorker = makeWorker
+        self.workers = workers
     }
 
     func stop() { isStopped = true }
 
-    /// Runs `body` on the worker.
+    /// Runs `body` on the replica's worker, which every read needs: it must parse no schema.
     func withReplica<Value: Sendable>(
         _ body: @escaping @Sendable (RegistryReplica) throws -> Value
     ) async throws(RegistryError) -> Value {
-        let result = await worker.run { [replica] in Result { try body(replica) } }
+        let result = await workers.replica.run { [replica] in Result { try body(replica) } }
         do {
             return try result.get()
         } catch {
@@ -68,6 +69,34 @@ actor RegistryFollower: LoopActor {
             isReading = true
             Task(executorPreference: loop) { await self.readRounds() }
         }
+    }
+
+    /// Returns once all replayed versions are parsed, and the table has their records' names.
+    func index() async -> Bool {
+        while !isStopped {
+            let step = try? await withReplica { replica -> RegistryStep<RegistryCore.Statistics> in
+                replica.core.nextIndexJob().map { .needs([$0]) } ?? .done(replica.publish())
+            }
+            switch step {
+            case nil: return false
+            case .done(let statistics):
+                monitor.update(statistics)
+                return true
+            case .needs(let jobs): for job in jobs { await workers.run(job) }
+            }
+        }
+        return false
+    }
+
+    private func startIndexing() {
+        wantsIndexing = true
+        guard !exchange(&isIndexing, with: true) else { return }
+        Task(executorPreference: loop) { await self.indexRounds() }
+    }
+
+    private func indexRounds() async {
+        while exchange(&wantsIndexing, with: false) { _ = await index() }
+        isIndexing = false
     }
 
     private func readRounds() async {
@@ -150,6 +179,8 @@ actor RegistryFollower: LoopActor {
             "a replay from \(start) has reached \(reached as Any)"
         )
         position = reached
-        if let statistics { monitor.update(statistics) }
+        guard let statistics else { return }
+        monitor.update(statistics)
+        if statistics.needsIndexing { startIndexing() }
     }
 }

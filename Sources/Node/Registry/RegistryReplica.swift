@@ -4,7 +4,7 @@ import SchemaRegistry
 
 /// This node's copy of the registry, and how far in the log it is.
 final class RegistryReplica: @unchecked Sendable {
-    // Unchecked: used on the registry's worker only.
+    // Unchecked: used on the replica's worker only.
 
     /// A log that is larger than what may be registered is still served, up to this multiple.
     private static let tolerance = 4

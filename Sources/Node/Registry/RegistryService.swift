@@ -28,16 +28,29 @@ package struct RegistryCaller: Sendable {
 /// Any node decides a change on its own copy, and the leader of `_schemas` appends it only if the log
 /// still ends where that copy does. Otherwise the node catches up and decides again. So changes are
 /// made one at a time, each on the state that all earlier ones left.
+///
+/// A decision that needs parsing or comparing returns jobs, and is made again once they have run.
 package actor RegistryService: LoopActor {
     private static let followInterval = Int64.seconds(1)
     /// Lets other nodes write: the leader's own changes would otherwise always come first.
     private static let yieldPause = Int64.milliseconds(10)
     private static let maxBatchBytes = 7 << 20
+    /// After so long, a request begins no more jobs.
+    private static let jobTimeout = Int64.seconds(20)
+
+    /// A request's jobs so far.
+    private struct Work {
+        let findings = SchemaFindings()
+        var deadline: Int64
+    }
+
+    private typealias Decided = (decision: RegistryDecision, position: SchemaLog.Position?)
 
     package nonisolated let loop: EventLoop
     private let owner: SchemasTopicOwner
     private let log: SchemaLog
     private let follower: RegistryFollower
+    private let workers: SchemaWorkers
     private let monitor: RegistryMonitor
     private let audit: AuditLog
     /// This node's changes, of which the first is being made.
@@ -52,7 +65,7 @@ package actor RegistryService: LoopActor {
         table: SchemaTable,
         audit: AuditLog,
         metrics: MetricsRegistry,
-        makeWorker: @escaping @Sendable () -> Worker
+        makeWorker: @escaping @Sendable (_ name: String) -> Worker
     ) {
         let memoryBytes = (settings.stateBytes ?? settings.memoryBytes) / 4
         loop = metadata.loop
@@ -68,13 +81,14 @@ package actor RegistryService: LoopActor {
             conditions: shards[0].environment.conditions,
             memoryBytes: memoryBytes
         )
+        workers = SchemaWorkers(clock: metadata.loop.clock, make: makeWorker)
         follower = RegistryFollower(
             RegistryReplica(memoryBytes: memoryBytes, table: table),
             log: log,
             owner: owner,
             monitor: monitor,
             loop: metadata.loop,
-            makeWorker: makeWorker
+            workers: workers
         )
         table.connect(follower)
     }
@@ -110,6 +124,7 @@ package actor RegistryService: LoopActor {
 
     package func stop() async {
         isStopped = true
+        workers.stop()
         await follower.stop()
     }
 
@@ -147,14 +162,14 @@ package actor RegistryService: LoopActor {
         _ identifier: SchemaIdentifier,
         as caller: RegistryCaller
     ) async throws(RegistryError) -> ResolvedSchema {
-        let access = access(of: caller)
-        let find: @Sendable (RegistryReplica) throws -> ResolvedSchema = {
-            try $0.core.schema(identifier, access)
+        func find() -> @Sendable (RegistryReplica) throws -> ResolvedSchema {
+            let access = access(of: caller)
+            return { try $0.core.schema(identifier, access) }
         }
-        if let known = try? await follower.withReplica(find) { return known }
+        if let known = try? await complete(newWork(), prepare: find) { return known }
         if let problem = await follower.catchUp() { throw problem }
         do {
-            return try await follower.withReplica(find)
+            return try await complete(newWork(), prepare: find)
         } catch {
             auditRefusal(error, of: "GET /schemas", by: caller)
             throw error
@@ -199,23 +214,55 @@ package actor RegistryService: LoopActor {
         )
     }
 
+    private func newWork() -> Work {
+        Work(deadline: loop.clock.monotonicNanoseconds + Self.jobTimeout)
+    }
+
+    /// Decides until no more jobs are needed; `willRun` comes before each.
+    ///
+    /// `prepare` comes before each decision, since ACLs and links may change during a job.
+    private func complete<Value: Sendable>(
+        _ work: Work,
+        willRun: (SchemaJob.Kind) -> Void = { _ in },
+        prepare: () -> @Sendable (RegistryReplica) throws -> Value
+    ) async throws(RegistryError) -> Value {
+        while true {
+            let body = prepare()
+            let step = try await follower.withReplica { replica in
+                try replica.core.attempt(knowing: work.findings) { try body(replica) }
+            }
+            switch step {
+            case .done(let value): return value
+            case .needs(let jobs):
+                for job in jobs {
+                    willRun(job.kind)
+                    try await workers.run(job, beginningBy: work.deadline)
+                }
+            }
+        }
+    }
+
     private func decide(
         _ request: RegistryRequest,
-        _ caller: RegistryCaller
-    ) async throws(RegistryError) -> (decision: RegistryDecision, position: SchemaLog.Position?) {
-        let (access, isMirrored) = (access(of: caller), isMirrored)
-        // After `isMirrored`: an image that lets the log be written has its failover.
-        let losses = request.method == "POST" ? losses : LogLosses()
-        let allowsLevel4 = owner.metadata.image.featureLevel >= .level4
-        return try await follower.withReplica {
-            let decision = try $0.core.decide(
-                request,
-                access,
-                isMirrored: isMirrored,
-                allowsLevel4: allowsLevel4,
-                losses: losses
-            )
-            return (decision, $0.position)
+        _ caller: RegistryCaller,
+        _ work: Work,
+        willRun: (SchemaJob.Kind) -> Void = { _ in }
+    ) async throws(RegistryError) -> Decided {
+        try await complete(work, willRun: willRun) {
+            let (access, isMirrored) = (access(of: caller), isMirrored)
+            // After `isMirrored`: an image that lets the log be written has its failover.
+            let losses = request.method == "POST" ? losses : LogLosses()
+            let allowsLevel4 = owner.metadata.image.featureLevel >= .level4
+            return {
+                let decision = try $0.core.decide(
+                    request,
+                    access,
+                    isMirrored: isMirrored,
+                    allowsLevel4: allowsLevel4,
+                    losses: losses
+                )
+                return (decision, $0.position)
+            }
         }
     }
 
@@ -223,42 +270,60 @@ package actor RegistryService: LoopActor {
         _ request: RegistryRequest,
         _ caller: RegistryCaller
     ) async throws(RegistryError) -> ExactJSON {
-        if request.asksForID, let known = try? await decide(request, caller) {
+        var work = newWork()
+        if request.asksForID, let known = try? await decide(request, caller, work) {
             return known.decision.response
         }
         try request.checkRoute()
         if let problem = await follower.catchUp() { throw problem }
-        let first = try await decide(request, caller).decision
+        work.deadline = loop.clock.monotonicNanoseconds + Self.jobTimeout
+        let first = try await decide(request, caller, work).decision
         guard !first.records.isEmpty else { return first.response }
-        let deadline = loop.clock.monotonicNanoseconds + 2 * RegistryFollower.patience
+        work.deadline = loop.clock.monotonicNanoseconds + 2 * RegistryFollower.patience
+        return try await change(request, caller, work)
+    }
+
+    private func takeTurn() async -> Signal {
         let turn = Signal()
         writers.append(turn)
         if writers.count > 1 { await turn.wait() }
-        defer {
-            precondition(
-                writers.first === turn,
-                "a change was made out of turn, among \(writers.count)"
-            )
-            writers.removeFirst()
-            writers.first?.fire()
-        }
-        return try await change(request, caller, until: deadline)
+        return turn
+    }
+
+    private func end(_ turn: inout Signal?) {
+        guard let ended = turn.take() else { return }
+        precondition(
+            writers.first === ended,
+            "a change was made out of turn, among \(writers.count)"
+        )
+        writers.removeFirst()
+        writers.first?.fire()
     }
 
     private func change(
         _ request: RegistryRequest,
         _ caller: RegistryCaller,
-        until deadline: Int64
+        _ work: Work
     ) async throws(RegistryError) -> ExactJSON {
         // Set once an append may have been committed.
         var uncertain: RegistryDecision?
         var cause = "other changes come first"
-        while !isStopped, loop.clock.monotonicNanoseconds < deadline {
+        // Turns only save repeated decisions: the position keeps an append safe without one.
+        var turn: Signal?
+        defer { end(&turn) }
+        while !isStopped, loop.clock.monotonicNanoseconds < work.deadline {
+            guard turn != nil else {
+                turn = await takeTurn()
+                continue
+            }
             let decision: RegistryDecision
             let position: SchemaLog.Position?
             do throws(RegistryError) {
                 if let problem = await follower.catchUp() { throw problem }
-                (decision, position) = try await decide(request, caller)
+                (decision, position) = try await decide(request, caller, work) { kind in
+                    if kind == .smallComparison { CoverageMark.schemaComparedAgain.hit() }
+                    if kind.isLarge { end(&turn) }
+                }
             } catch {
                 // The error may be the effect of the earlier attempt, as for a deletion.
                 guard uncertain != nil else { throw error }

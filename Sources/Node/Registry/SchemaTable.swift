@@ -53,9 +53,13 @@ package final class SchemaTable: SchemaValidating {
         }
     }
 
-    package func catchUp() async -> Bool {
+    package func catchUp(for validation: SchemaValidation?) async -> Bool {
         guard let follower = source.withLock({ $0.follower }) else { return false }
-        return await follower.catchUp() == nil
+        guard await follower.catchUp() == nil else { return false }
+        // Only the parsed schema says what its record is named.
+        let strategies = [validation?.key, validation?.value]
+        guard strategies.contains(where: { $0 ?? .topic != .topic }) else { return true }
+        return await follower.index()
     }
 
     package func violation(

@@ -4,9 +4,10 @@ extension CoverageMark {
     package static let schemasAppended = Self("schemas-appended")
     package static let schemasAppendOutdated = Self("schemas-append-outdated")
     package static let schemasAppendUncertain = Self("schemas-append-uncertain")
+    package static let schemaComparedAgain = Self("schema-compared-again")
 
     package static let registryMarks: [Self] = [
-        schemasAppended, schemasAppendOutdated, schemasAppendUncertain,
+        schemasAppended, schemasAppendOutdated, schemasAppendUncertain, schemaComparedAgain,
     ]
 }
 

@@ -28,7 +28,8 @@ enum RegistryChecks {
                 body: rest ?? []
             )
             let skipped = core.statistics.skippedRecords
-            let records = ((try? core.decide(request, access))?.records ?? []) + core.repairs
+            let decision = try? core.complete { try core.decide(request, access) }
+            let records = (decision?.records ?? []) + core.repairs
             log += records
             for record in records { core.apply(record) }
             require(core.statistics.skippedRecords == skipped, "a record of ours is not readable")

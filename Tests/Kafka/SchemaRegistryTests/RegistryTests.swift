@@ -210,7 +210,8 @@ import Testing
         #expect(registry.ask("DELETE /subjects/a/versions/1").text == "1")
         #expect(registry.code("DELETE /subjects/a?permanent=true") == 42206)
         // Compaction has left the reference behind the schema that uses it.
-        let resolved = try registry.compacted.core.schema(.id(2), registry.access)
+        let core = registry.compacted.core
+        let resolved = try core.complete { try core.schema(.id(2), registry.access) }
         #expect(resolved.schema.references.map(\.name) == ["R"])
     }
 

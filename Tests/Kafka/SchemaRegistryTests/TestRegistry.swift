@@ -18,6 +18,7 @@ final class TestRegistry {
     func append(_ records: [RegistryRecord]) {
         log += records
         for record in records { core.apply(record) }
+        while let job = core.nextIndexJob() { job.run() }
     }
 
     /// What a node reads once compaction has removed all that it may.
@@ -36,7 +37,9 @@ final class TestRegistry {
             query: Dictionary(uniqueKeysWithValues: query.map { ($0[0], $0[1]) }),
             body: Array(body.utf8)
         )
-        return try core.decide(request, access, isMirrored: isMirrored, losses: losses)
+        return try core.complete {
+            try core.decide(request, access, isMirrored: isMirrored, losses: losses)
+        }
     }
 
     /// The response or the error, as JSON.

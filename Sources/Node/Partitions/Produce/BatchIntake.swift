@@ -131,8 +131,9 @@ final class BatchIntake: @unchecked Sendable {
     private func catchUpWithRegistry(for backlog: Backlog) {
         let count = backlog.entries.count
         let groupID = backlog.partition.groupID
+        let validation = backlog.partition.configuration.schemaValidation
         Task(executorPreference: loop) { [self] in
-            let isCurrent = await schemas?.catchUp() ?? false
+            let isCurrent = await schemas?.catchUp(for: validation) ?? false
             loop.execute { [self] in
                 guard let backlog = backlogs[groupID] else { return }
                 for index in 0..<count {

@@ -15,8 +15,8 @@ package protocol SchemaValidating: AnyObject, Sendable {
         topic: String
     ) -> InvalidBatch?
 
-    /// True once it knows every schema that was registered before the call.
-    func catchUp() async -> Bool
+    /// True once it knows every schema that was registered before the call, as `validation` needs it.
+    func catchUp(for validation: SchemaValidation?) async -> Bool
 }
 
 /// The check of a topic whose records must name registered schemas.

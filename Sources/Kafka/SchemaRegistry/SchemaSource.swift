@@ -1,0 +1,70 @@
+import Schemas
+import Synchronization
+
+/// A schema's text with those of its references: all that parsing it needs.
+///
+/// Equal sources parse alike, so what was found for one holds whatever else changes in the registry.
+final class SchemaSource: Hashable, Sendable {
+    /// What the index keeps of a parsed schema.
+    struct Summary {
+        let fingerprint: [UInt8]
+        let recordName: String?
+    }
+
+    static let longestChain = 100
+    /// What a schema counts for besides its text.
+    private static let overhead = 256
+
+    let content: SchemaContent
+    /// One for each of the content's references.
+    let references: [SchemaSource]
+    /// The longest chain of references below it.
+    let height: Int
+    /// With its references; exact only up to ``SchemaJob/smallBytes``.
+    let size: Int
+    /// Set by the first job that indexes it.
+    let summary = Mutex<Result<Summary, RegistryError>?>(nil)
+    private let textHash: Int
+
+    init(_ content: SchemaContent, references: [SchemaSource]) {
+        (self.content, self.references) = (content, references)
+        height = references.map { $0.height + 1 }.max() ?? 0
+        size =
+            Self.overhead + content.text.utf8.count
+            + Self.bytes(of: references, upTo: SchemaJob.smallBytes)
+        var (text, hasher) = (content.text, Hasher())
+        text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
+        for reference in references { hasher.combine(reference.textHash) }
+        textHash = hasher.finalize()
+    }
+
+    var isSmall: Bool { size <= SchemaJob.smallBytes }
+
+    /// Of the sources and all that they refer to, each counted once; it stops beyond `limit`.
+    static func bytes(of sources: [SchemaSource], upTo limit: Int = .max) -> Int {
+        var (left, seen, bytes) = (sources, Set<ObjectIdentifier>(), 0)
+        while bytes <= limit, let next = left.popLast() {
+            guard seen.insert(ObjectIdentifier(next)).inserted else { continue }
+            bytes += overhead + next.content.text.utf8.count
+            left += next.references
+        }
+        return bytes
+    }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(textHash) }
+
+    static func == (a: SchemaSource, b: SchemaSource) -> Bool {
+        a === b
+            || a.textHash == b.textHash && a.content.type == b.content.type
+                && a.references.elementsEqual(b.references, by: ===)
+                && a.content.references.elementsEqual(b.content.references) {
+                    sameBytes($0.name, $1.name) && sameBytes($0.subject, $1.subject)
+                        && $0.target == $1.target
+                } && sameBytes(a.content.text, b.content.text)
+    }
+
+    /// Strings are equal in all their Unicode forms, but schemas are not.
+    private static func sameBytes(_ a: String, _ b: String) -> Bool {
+        a.utf8.count == b.utf8.count && a.utf8.elementsEqual(b.utf8)
+    }
+}

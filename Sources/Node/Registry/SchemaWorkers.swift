@@ -1,0 +1,93 @@
+import Platform
+import SchemaRegistry
+import Synchronization
+
+/// The registry's threads: one for the replica, and one for each kind of job.
+///
+/// Each starts when it is first needed, since most clusters have no registry.
+final class SchemaWorkers: Sendable {
+    private struct State {
+        var workers: [SchemaJob.Kind?: Worker] = [:]
+        /// The requests whose job waits or runs.
+        var requests: [SchemaJob.Kind: Int] = [:]
+        var isStopped = false
+    }
+
+    private let clock: any Clock
+    private let make: @Sendable (_ name: String) -> Worker
+    private let state = Mutex(State())
+
+    init(clock: any Clock, make: @escaping @Sendable (_ name: String) -> Worker) {
+        (self.clock, self.make) = (clock, make)
+    }
+
+    var replica: Worker { worker(for: nil) }
+
+    /// Jobs that have not begun are dropped.
+    func stop() { state.withLock { $0.isStopped = true } }
+
+    private var isStopped: Bool { state.withLock { $0.isStopped } }
+
+    private func worker(for kind: SchemaJob.Kind?) -> Worker {
+        state.withLock {
+            let worker = $0.workers[kind] ?? make(kind?.rawValue ?? "schemas")
+            $0.workers[kind] = worker
+            return worker
+        }
+    }
+
+    /// For the node's own work, which has no limit on its wait.
+    func run(_ job: SchemaJob) async { _ = await perform(job, beginningBy: .max) }
+
+    /// For a request.
+    func run(_ job: SchemaJob, beginningBy deadline: Int64) async throws(RegistryError) {
+        let kind = job.kind
+        let count = state.withLock {
+            $0.requests[kind, default: 0] += 1
+            return $0.requests[kind, default: 0]
+        }
+        defer { state.withLock { $0.requests[kind, default: 0] -= 1 } }
+        guard count <= kind.maxRequests else {
+            throw RegistryError(
+                .timeout,
+                "\(kind.maxRequests) requests already wait for \(kind.work) on this node; retry."
+            )
+        }
+        guard await perform(job, beginningBy: deadline) else {
+            let cause = isStopped ? "The node is stopping" : "Timed out waiting for \(kind.work)"
+            throw RegistryError(.timeout, "\(cause); retry.")
+        }
+    }
+
+    private func perform(_ job: SchemaJob, beginningBy deadline: Int64) async -> Bool {
+        guard !isStopped else { return false }
+        return await worker(for: job.kind).run { [self] in
+            guard !isStopped, clock.monotonicNanoseconds < deadline else { return false }
+            job.run()
+            return true
+        }
+    }
+}
+
+extension SchemaJob.Kind {
+    var isLarge: Bool { self == .largeParse || self == .largeComparison }
+
+    /// Those that have a limit leave connections of the registry's port to the other requests.
+    fileprivate var maxRequests: Int {
+        switch self {
+        case .smallParse: .max
+        case .largeParse: 32
+        case .smallComparison: 64
+        case .largeComparison: 8
+        }
+    }
+
+    fileprivate var work: String {
+        switch self {
+        case .smallParse: "the parsing of schemas"
+        case .largeParse: "the parsing of large schemas"
+        case .smallComparison: "compatibility checks"
+        case .largeComparison: "compatibility checks of large schemas"
+        }
+    }
+}
