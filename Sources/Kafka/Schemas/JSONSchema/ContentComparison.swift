@@ -45,20 +45,28 @@ final class ContentComparison {
         var found: [Incompatibility] = []
         for (name, _) in reader.required.entries {
             try comparison.budget.spend((1 + written.parts.count) * (1 + name.utf8.count / 64))
-            let hasDefault = reader.properties[name].map { comparison.readers[$0].hasDefault }
-            if hasDefault == true || written.parts.contains(where: { $0.required[name] != nil }) {
-                continue
-            }
-            let reason =
-                "the reader requires it and has no default, and the writer may leave it out"
+            if written.parts.contains(where: { $0.required[name] != nil }) { continue }
+            let hasDefault =
+                reader.properties[name].map { comparison.readers[$0].hasDefault } == true
+            if hasDefault, comparison.tolerance != .exact { continue }
             try found.add(
-                .init("REQUIRED_ATTRIBUTE_ADDED", reason),
+                hasDefault ? Self.requiredWithDefault : Self.required,
                 within: name,
                 &comparison.budget
             )
         }
         return found
     }
+
+    private static let required = [Incompatibility](
+        "REQUIRED_ATTRIBUTE_ADDED",
+        "the reader requires it and has no default, and the writer may leave it out"
+    )
+
+    private static let requiredWithDefault = [Incompatibility](
+        "REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED",
+        "the writer may leave it out, and a reader that validates without filling in defaults then fails"
+    )
 
     private func compareDependenciesAndNames() throws(SchemaError) -> [Incompatibility] {
         var found: [Incompatibility] = []
@@ -95,8 +103,11 @@ final class ContentComparison {
             let theirs = try written.schemas(ofProperty: name, &comparison.budget)
             let reasons = try comparison.compare(schema, with: theirs)
             guard !reasons.isEmpty else { continue }
-            if schema == Subschema.nothing, reader.properties[name] == nil { return Self.removed }
-            if !isDeclared, theirs.allSatisfy({ $0 == Subschema.anything }) {
+            let isRemoved = schema == Subschema.nothing && reader.properties[name] == nil
+            let isAdded = !isDeclared && theirs.allSatisfy { $0 == Subschema.anything }
+            if isRemoved || isAdded, comparison.tolerance == .lenient { continue }
+            if isRemoved { return Self.removed }
+            if isAdded {
                 return .init(
                     "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
                     "the reader constrains it, and the writer allows any value there; properties can be "
@@ -153,6 +164,11 @@ final class ContentComparison {
                 written.isUnconditional
                 ? written.parts.compactMap(\.unevaluatedProperties).first : nil
             choices = [(rest ?? Subschema.anything, written.parts.flatMap(\.patternProperties))]
+        }
+        if comparison.tolerance == .lenient,
+            schema == Subschema.nothing || choices.allSatisfy({ $0.rest == Subschema.anything })
+        {
+            return []
         }
         var found: [Incompatibility] = []
         for (rest, patterns) in choices {

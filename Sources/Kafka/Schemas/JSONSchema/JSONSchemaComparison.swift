@@ -3,9 +3,17 @@ import JSONParsing
 /// Shows, keyword by keyword, that a reader allows all that a writer allows.
 ///
 /// What it cannot show is incompatible.
-/// It is lenient where registries are: the branches of `oneOf` are taken not to overlap, and a reader
-/// may require a property for which it has a default.
 final class JSONSchemaComparison {
+    /// What is let pass although a reader may refuse a document.
+    enum Tolerance {
+        case exact
+        /// As in Confluent's default policy: a required property may have a default, the branches
+        /// of `oneOf` are taken not to overlap, and Connect's bytes may change their JSON type.
+        case strict
+        /// Also, objects may gain and lose properties, and be closed.
+        case lenient
+    }
+
     private struct Pair: Hashable {
         let reader: Int
         let writer: [Int]
@@ -16,15 +24,17 @@ final class JSONSchemaComparison {
 
     private(set) var readers: [Subschema]
     private(set) var writers: [Subschema]
+    let tolerance: Tolerance
     var budget: Budget
     private var verdicts = Verdicts<Pair>()
     /// Below `not`, the two schemas change their roles.
     private var isReversed = false
     private var depth = 0
 
-    init(readers: [Subschema], writers: [Subschema], limits: SchemaLimits) {
+    init(readers: [Subschema], writers: [Subschema], tolerance: Tolerance, limits: SchemaLimits) {
         self.readers = readers
         self.writers = writers
+        self.tolerance = tolerance
         budget = Budget(limits)
     }
 
@@ -129,12 +139,27 @@ final class JSONSchemaComparison {
         _ written: WrittenValues
     ) throws(SchemaError) -> [Incompatibility] {
         guard written.types.isSubset(of: reader.types) else {
+            if tolerance != .exact, reader.isConnectBytes,
+                written.parts.contains(where: \.isConnectBytes),
+                [reader.types, written.types].allSatisfy({ $0 == .string || $0 == .number })
+            {
+                return []
+            }
             let rule =
                 written.types.isDisjoint(with: reader.types) ? "TYPE_CHANGED" : "TYPE_NARROWED"
             let allowed = written.types == .all ? "any value" : "\(written.types)"
             return .init(rule, "the reader allows \(reader.types), and the writer \(allowed)")
         }
         var found = try written.bounds(notMetFor: reader, &budget)
+        if let uri = reader.metaSchema {
+            try budget.spend(written.parts.count * (1 + uri.utf8.count / 64))
+            if !written.parts.contains(where: { $0.metaSchema == uri }) {
+                found += .init(
+                    "META_SCHEMA_ADDED",
+                    "only the reader demands a value of json-schema.org/\(excerpt(uri))"
+                )
+            }
+        }
         if let values = reader.values {
             try budget.spend(written.parts.reduce(0) { $0 + ($1.values?.comparisonSteps ?? 0) })
             if !written.parts.contains(where: { $0.values?.keys.isSubset(of: values.keys) == true })
@@ -168,7 +193,7 @@ final class JSONSchemaComparison {
             where try !compare(read, with: [branch]).isEmpty {
                 continue lists
             }
-            return []
+            return try overlapRisk(of: reader, formerly: list.branches, in: written.types)
         }
         if isExclusive, written.isBranchOfAnyOf || theirs.contains(where: { !$0.isExclusive }),
             try overlap(branches, in: written.types)
@@ -196,6 +221,36 @@ final class JSONSchemaComparison {
                     "SUM_TYPE_NARROWED",
                     "no branch of the reader's \(keyword) allows the writer's \(type)"
                 )
+        }
+        return try overlapRisk(of: reader, formerly: [], in: written.types)
+    }
+
+    /// A value that fits one of the writer's branches may fit a second of the reader's `oneOf`.
+    private func overlapRisk(
+        of reader: Subschema,
+        formerly theirs: [Int],
+        in types: JSONTypes
+    ) throws(SchemaError) -> [Incompatibility] {
+        guard tolerance == .exact, let (branches, isExclusive) = reader.alternatives, isExclusive
+        else { return [] }
+        var widened: [Int] = []
+        for (position, branch) in branches.enumerated() {
+            if position < theirs.count, try isCovered(branch, by: theirs[position]) { continue }
+            widened.append(position)
+        }
+        guard !widened.isEmpty else { return [] }
+        var (start, values) = (WrittenValues(), [WrittenValues]())
+        start.types = types
+        for branch in branches { values.append(try start.adding([branch], of: readers, &budget)) }
+        for one in widened where !values[one].types.isEmpty {
+            for other in values.indices where other != one {
+                if try values[one].excludes(values[other], of: readers, &budget) { continue }
+                return .init(
+                    "ONE_OF_MAY_OVERLAP",
+                    "the reader refuses a value that fits both branch \(min(one, other)) and "
+                        + "branch \(max(one, other)) of its oneOf"
+                )
+            }
         }
         return []
     }

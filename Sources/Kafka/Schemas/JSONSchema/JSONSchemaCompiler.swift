@@ -8,7 +8,6 @@ struct JSONSchemaCompiler {
     private struct Resource {
         let location: SchemaLocation
         var anchors: [PropertyName: Int] = [:]
-        var dynamicAnchors: Set<PropertyName> = []
     }
 
     private struct Link {
@@ -19,6 +18,14 @@ struct JSONSchemaCompiler {
     }
 
     private(set) var nodes = [Subschema(), Subschema(types: [])]
+    private(set) var linker = JSONSchemaLinker()
+    /// Whether the documents have something that release 0.3.0 refuses.
+    var needsLevel4: Bool { hasNewSyntax || !linker.errors.isEmpty }
+    private var hasNewSyntax = false
+    /// The first malformed list of tags in the main document.
+    private(set) var tagError: SchemaError?
+    /// Most properties of a large schema are alike, and share one subschema.
+    private var simpleNodes: [PropertyName: Int] = [:]
     private var resources: [Resource] = []
     private var addresses: [String: Int] = [:]
     private var links: [Link] = []
@@ -33,6 +40,8 @@ struct JSONSchemaCompiler {
         references: [SchemaReference]
     ) throws(SchemaError) -> Int {
         let root = try add(document, at: "")
+        let ownTagError = tagError
+        defer { tagError = ownTagError }
         for reference in references {
             do {
                 let json = try ExactJSON(schema: reference.schema.text, limits: budget.limits)
@@ -45,14 +54,30 @@ struct JSONSchemaCompiler {
             }
         }
         while let link = links.popLast() {
-            let target = try resolve(link)
-            precondition(
-                target < nodes.count,
-                "a reference to subschema \(target) of \(nodes.count)"
-            )
-            nodes[link.node].allOf.append(target)
+            do { try follow(link) } catch { try postpone(error, of: link.node, in: link.scope) }
         }
         return root
+    }
+
+    private mutating func follow(_ link: Link) throws(SchemaError) {
+        // A subschema that failed to compile has no keywords.
+        guard linker.errors[link.node] == nil else { return }
+        let (target, anchor) = try resolve(link)
+        precondition(target < nodes.count, "a reference to subschema \(target) of \(nodes.count)")
+        if let anchor {
+            linker.dynamicReferences[link.node] = (anchor, nodes[link.node].allOf.count)
+        }
+        nodes[link.node].allOf.append(target)
+    }
+
+    /// Up to draft 7, Confluent's parser reads only the definitions that are used.
+    private mutating func postpone(
+        _ error: SchemaError,
+        of node: Int,
+        in scope: Scope
+    ) throws(SchemaError) {
+        guard scope.draft <= .draft7, error.kind == .invalidSchema else { throw error }
+        linker.errors[node] = error
     }
 
     private mutating func add(
@@ -91,10 +116,39 @@ struct JSONSchemaCompiler {
         guard location.json.members != nil else {
             throw .schema("a schema is an object or a boolean, not \(location.json.summary)")
         }
+        let form = Keywords(location).simpleForm
+        if let node = form.flatMap({ simpleNodes[$0] }) {
+            location.compiled = (node, outer)
+            return node
+        }
         let index = try append(Subschema())
         let scope = try enter(location, node: index, from: outer)
         location.compiled = (index, scope)
-        for keyword in ["definitions", "$defs"] { _ = try table(keyword, of: location, in: scope) }
+        linker.resources[index] = scope.resource
+        do { nodes[index] = try read(location, node: index, in: scope) } catch {
+            linker.errors[index] = error
+            throw error
+        }
+        if let form { simpleNodes[form] = index }
+        return index
+    }
+
+    private mutating func read(
+        _ location: SchemaLocation,
+        node index: Int,
+        in scope: Scope
+    ) throws(SchemaError) -> Subschema {
+        try readDefinitions(of: location, in: scope)
+        if let tags = location[JSONSchemaOutline.tagsKeyword]?.json,
+            tags.arrayValue?.allSatisfy({ $0.stringValue != nil }) != true
+        {
+            tagError =
+                tagError
+                ?? .schema(
+                    "expected an array of strings, found \(tags.summary)",
+                    at: JSONSchemaOutline.tagsKeyword
+                )
+        }
         let dynamic =
             scope.draft == .draft2020
             ? ["$dynamicRef"] : scope.draft == .draft2019 ? ["$recursiveRef"] : []
@@ -105,14 +159,42 @@ struct JSONSchemaCompiler {
         var node = Subschema(hasDefault: location["default"] != nil)
         // Up to draft 7, `$ref` hides the keywords beside it.
         if scope.draft > .draft7 || location["$ref"] == nil {
-            try Keywords(location).read(into: &node, draft: scope.draft)
+            try Keywords(location).read(into: &node, scope: scope)
+            if scope.isUnversioned,
+                ["exclusiveMinimum", "exclusiveMaximum"].contains(
+                    where: Keywords(location).hasBooleanBound
+                )
+            {
+                hasNewSyntax = true
+            }
             try readValues(of: location, into: &node, in: scope)
             try readCombinations(of: location, into: &node, in: scope)
             try readItems(of: location, into: &node, in: scope)
             try readProperties(of: location, into: &node, in: scope)
         }
-        nodes[index] = node
-        return index
+        return node
+    }
+
+    private mutating func readDefinitions(
+        of location: SchemaLocation,
+        in scope: Scope
+    ) throws(SchemaError) {
+        for keyword in ["definitions", "$defs"] {
+            guard let definitions = location[keyword] else { continue }
+            guard definitions.json.members != nil else {
+                throw .schema("expected an object", at: "/\(keyword)")
+            }
+            for (name, member) in definitions.members {
+                do { _ = try compile(member, in: scope) } catch {
+                    // One that is not an object has no subschema yet, and fails again where it is used.
+                    let node =
+                        if let known = member.compiled { known.node } else {
+                            try append(Subschema())
+                        }
+                    try postpone(error.within(name).within(keyword), of: node, in: scope)
+                }
+            }
+        }
     }
 
     /// Registers the names that a subschema gives itself.
@@ -124,6 +206,9 @@ struct JSONSchemaCompiler {
         var scope = outer
         let string = { location[$0]?.json.stringValue }
         scope.draft = string("$schema").flatMap(JSONSchemaDraft.init) ?? outer.draft
+        if let uri = string("$schema") {
+            scope.isUnversioned = SchemaURI(uri).metaSchema == "schema#"
+        }
         let isDocument = resources[outer.resource].location === location
         let isHidden = scope.draft <= .draft7 && location["$ref"] != nil && !isDocument
         var anchors = [string("$anchor")]
@@ -139,19 +224,23 @@ struct JSONSchemaCompiler {
                 addresses[scope.base] = addresses[scope.base] ?? scope.resource
             }
         }
-        // `$recursiveAnchor` is a dynamic anchor without a name.
-        let isRecursive = location["$recursiveAnchor"]?.json.boolValue == true
-        if let name = string("$dynamicAnchor") ?? (isRecursive ? "" : nil) {
-            resources[scope.resource].dynamicAnchors.insert(PropertyName(name))
-            anchors.append(name)
+        // `$recursiveAnchor` is a dynamic anchor without a name, at the top of a resource.
+        let isRecursive =
+            location["$recursiveAnchor"]?.json.boolValue == true
+            && resources[scope.resource].location === location
+        let dynamic = string("$dynamicAnchor").flatMap { $0.isEmpty ? nil : $0 }
+        for case let name? in [dynamic, isRecursive ? "" : nil] {
+            linker.anchors[scope.resource, default: [:]][PropertyName(name)] = node
         }
+        anchors.append(dynamic)
         for case let name? in anchors {
             resources[scope.resource].anchors[PropertyName(name)] = node
         }
         return scope
     }
 
-    private mutating func resolve(_ link: Link) throws(SchemaError) -> Int {
+    /// The static target, and the anchor's name if the reference is dynamic.
+    private mutating func resolve(_ link: Link) throws(SchemaError) -> (Int, PropertyName?) {
         let uri = SchemaURI(link.target)
         let place = "\(link.keyword) \(excerpt(link.target))"
         var found: Int? = link.scope.resource
@@ -161,35 +250,42 @@ struct JSONSchemaCompiler {
                 addresses[uri.address(relativeTo: link.scope.base)]
                 ?? addresses[uri.address(relativeTo: "")]
         }
-        guard var resource = found else {
+        if found == nil, let metaSchema = uri.metaSchema {
+            hasNewSyntax = true
+            return (try append(Subschema(metaSchema: metaSchema)), nil)
+        }
+        guard let resource = found else {
             throw .schema(
                 "no reference has this name, and nothing is fetched; register that schema and add it as a reference",
                 at: place
             )
         }
         let anchor = PropertyName(uri.fragment)
-        // Of the resources on the way to a dynamic reference, only the outermost is known here.
-        if link.keyword != "$ref",
-            [0, resource].allSatisfy({ resources[$0].dynamicAnchors.contains(anchor) })
+        if link.keyword == (uri.fragment.isEmpty ? "$recursiveRef" : "$dynamicRef"),
+            let node = linker.anchors[resource]?[anchor]
         {
-            resource = 0
+            return (node, anchor)
         }
         let missing = SchemaError.schema("there is no such subschema", at: place)
         guard uri.fragment.isEmpty || uri.fragment.unicodeScalars.first == "/" else {
             guard let node = resources[resource].anchors[anchor] else { throw missing }
-            return node
+            return (node, nil)
         }
-        var location = resources[resource].location
-        var scope = link.scope
-        for token in uri.fragment.unicodeScalars.split(
-            separator: "/",
-            omittingEmptySubsequences: false
-        ).dropFirst() {
+        let top = resources[resource].location
+        var tokens = uri.fragment.unicodeScalars
+            .split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(Substring.init)
+        // Confluent looks among the `definitions` for what `$defs` lacks.
+        if tokens.count > 1, tokens[0] == "$defs", top["$defs"]?.child(tokens[1]) == nil {
+            tokens[0] = "definitions"
+            hasNewSyntax = true
+        }
+        var (location, scope) = (top, link.scope)
+        for token in tokens {
             scope = location.compiled?.scope ?? scope
-            guard let child = location.child(Substring(token)) else { throw missing }
+            guard let child = location.child(token) else { throw missing }
             location = child
         }
-        do { return try compile(location, in: scope) } catch { throw error.within(place) }
+        do { return (try compile(location, in: scope), nil) } catch { throw error.within(place) }
     }
 
     private mutating func readValues(

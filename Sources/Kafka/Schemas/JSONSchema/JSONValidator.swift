@@ -42,6 +42,12 @@ struct JSONValidator {
         guard index != Subschema.anything else { return [] }
         if case .number(let digits) = json { try budget.spend(digits.utf8.count / 16) }
         let node = nodes[index]
+        if let uri = node.metaSchema {
+            throw .limit(
+                "a value of the meta-schema json-schema.org/\(excerpt(uri)) cannot be checked; "
+                    + "register the meta-schema and add it as a reference"
+            )
+        }
         guard node.types.contains(.of(json)) else {
             throw .data(
                 node.types.isEmpty

@@ -6,10 +6,11 @@ struct Keywords {
 
     init(_ location: SchemaLocation) { self.location = location }
 
-    func read(into node: inout Subschema, draft: JSONSchemaDraft) throws(SchemaError) {
+    func read(into node: inout Subschema, scope: SchemaLocation.Scope) throws(SchemaError) {
         node.types = try types()
-        node.minimum = try bound("minimum", "exclusiveMinimum", draft: draft, isTighter: >)
-        node.maximum = try bound("maximum", "exclusiveMaximum", draft: draft, isTighter: <)
+        node.isConnectBytes = location["connect.type"]?.json.stringValue == "bytes"
+        node.minimum = try bound("minimum", "exclusiveMinimum", in: scope, isTighter: >)
+        node.maximum = try bound("maximum", "exclusiveMaximum", in: scope, isTighter: <)
         let digits = DecimalNumber.maxDivisorDigits
         node.multipleOf = try value("multipleOf", "a number above 0 with at most \(digits) digits")
         {
@@ -21,6 +22,26 @@ struct Keywords {
         node.uniqueItems = try value("uniqueItems", "a boolean", \.boolValue) ?? false
         let required = try array("required") ?? []
         do { node.required = try Self.names(required) } catch { throw error.within("required") }
+    }
+
+    /// Whether `exclusiveMinimum` or `exclusiveMaximum` is written as in draft 4.
+    func hasBooleanBound(_ keyword: String) -> Bool { location[keyword]?.json.boolValue != nil }
+
+    /// Equal for subschemas that constrain a simple type alike; `nil` for any other.
+    var simpleForm: PropertyName? {
+        guard location["type"] != nil else { return nil }
+        var form = ""
+        for (name, value) in location.json.members ?? [] {
+            switch name {
+            case "title", "description", "format", "examples", "$comment", "connect.index": continue
+            case "default": form += "default,"
+            case "type", "minLength", "maxLength", "pattern", "minimum", "maximum", "multipleOf",
+                "connect.type":
+                form += name + value.text + ","
+            default: return nil
+            }
+        }
+        return PropertyName(form)
     }
 
     func string(_ keyword: String) throws(SchemaError) -> String? {
@@ -59,8 +80,8 @@ struct Keywords {
     }
 
     private func types() throws(SchemaError) -> JSONTypes {
-        let expected = JSONTypes.named.map(\.name).joined(separator: ", ")
-        return try value("type", "one or more of \(expected)") { json in
+        try value("type", "one or more of " + JSONTypes.named.map(\.name).joined(separator: ", ")) {
+            json in
             var types: JSONTypes = []
             for name in json.arrayValue ?? [json] {
                 guard let known = JSONTypes.named.first(where: { $0.name == name.stringValue })
@@ -74,11 +95,11 @@ struct Keywords {
     private func bound(
         _ keyword: String,
         _ exclusiveKeyword: String,
-        draft: JSONSchemaDraft,
+        in scope: SchemaLocation.Scope,
         isTighter: (DecimalNumber, DecimalNumber) -> Bool
     ) throws(SchemaError) -> Subschema.Bound? {
         let plain = try value(keyword, "a number", Self.number)
-        if draft == .draft4 {
+        if scope.draft == .draft4 || scope.isUnversioned && hasBooleanBound(exclusiveKeyword) {
             let isExclusive = try value(exclusiveKeyword, "a boolean", \.boolValue) ?? false
             return plain.map { .init(value: $0, isExclusive: isExclusive) }
         }

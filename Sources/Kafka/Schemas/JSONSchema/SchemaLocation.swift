@@ -24,6 +24,8 @@ final class SchemaLocation {
         var base: String
         /// The index of the nearest document or subschema that has a URI.
         var resource: Int
+        /// The URI of `$schema` without a draft, which others take as draft 4.
+        var isUnversioned = false
     }
 
     let json: ExactJSON
@@ -41,7 +43,11 @@ final class SchemaLocation {
         _ in first
     }
 
-    subscript(name: String) -> SchemaLocation? { byName[PropertyName(name)] }
+    /// Most objects have a few members, for which a search is quicker than a hash.
+    subscript(name: String) -> SchemaLocation? {
+        guard members.count <= 16 else { return byName[PropertyName(name)] }
+        return members.first { PropertyName($0.name) == PropertyName(name) }?.value
+    }
 
     /// One step of a JSON pointer (RFC 6901).
     func child(_ token: Substring) -> SchemaLocation? {
@@ -76,6 +82,18 @@ struct SchemaURI {
         }
         self.address = String(decoding: address, as: UTF8.self)
         self.fragment = String(decoding: fragment, as: UTF8.self)
+    }
+
+    /// What follows the host, if this names a draft's meta-schema or a part of one.
+    var metaSchema: String? {
+        let parts = address.split(separator: "/")
+        guard parts.count >= 3, ["http:", "https:"].contains(parts[0]),
+            parts[1] == "json-schema.org"
+        else { return nil }
+        let path = parts[2...].joined(separator: "/")
+        let isKnown = parts.last == "schema" || parts[parts.count - 2] == "meta"
+        return isKnown && (path == "schema" || JSONSchemaDraft(path) != nil)
+            ? path + "#" + fragment : nil
     }
 
     func address(relativeTo base: String) -> String {

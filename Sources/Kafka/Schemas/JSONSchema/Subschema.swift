@@ -10,7 +10,7 @@ struct PropertyName: Sendable, Hashable {
     init(_ text: String) { self.text = text }
 
     static func == (a: PropertyName, b: PropertyName) -> Bool {
-        a.text.utf8.elementsEqual(b.text.utf8)
+        a.text.utf8.count == b.text.utf8.count && a.text.utf8.elementsEqual(b.text.utf8)
     }
 
     /// `String`'s hash is the same for all spellings, and quadratic in a run of combining marks.
@@ -34,6 +34,11 @@ struct PropertyTable<Value: Sendable>: Sendable {
         guard self[name] == nil else { return }
         positions[PropertyName(name)] = entries.count
         entries.append((name, value))
+    }
+
+    mutating func replaceValues(_ replace: (Value) throws(SchemaError) -> Value) throws(SchemaError)
+    {
+        for index in entries.indices { entries[index].value = try replace(entries[index].value) }
     }
 }
 
@@ -183,6 +188,10 @@ struct Subschema: Sendable {
     var types = JSONTypes.all
     var values: ValueSet?
     var hasDefault = false
+    /// Kafka Connect's bytes, which its converter writes as a string or, for a decimal, as a number.
+    var isConnectBytes = false
+    /// The URI of a draft's meta-schema, or of a part of one; a subschema with it has no other keyword.
+    var metaSchema: String?
 
     /// Also the target of `$ref`, and a subschema each for `const`, `anyOf` and `oneOf`.
     var allOf: [Int] = []

@@ -4,8 +4,44 @@
 /// the condition. One part of the writer that bounds the others suffices.
 struct UnevaluatedComparison {
     let comparison: JSONSchemaComparison
+    /// Without them, only `allOf` and `$ref` lead to the subschemas of the same value.
+    private var followsConditions = true
+
+    init(comparison: JSONSchemaComparison) { self.comparison = comparison }
 
     func compareProperties(
+        _ reader: Subschema,
+        _ written: WrittenValues
+    ) throws(SchemaError) -> [Incompatibility] {
+        try withRisks { way throws(SchemaError) in try way.compareOtherProperties(reader, written) }
+    }
+
+    func compareItems(
+        _ reader: Subschema,
+        _ written: WrittenValues
+    ) throws(SchemaError) -> [Incompatibility] {
+        try withRisks { way throws(SchemaError) in try way.compareOtherItems(reader, written) }
+    }
+
+    /// What the writer always evaluates, the reader may evaluate only under a condition.
+    private func withRisks(
+        _ compare: (UnevaluatedComparison) throws(SchemaError) -> [Incompatibility]
+    ) throws(SchemaError) -> [Incompatibility] {
+        let found = try compare(self)
+        guard found.isEmpty, comparison.tolerance == .exact else { return found }
+        var unconditional = self
+        unconditional.followsConditions = false
+        return try compare(unconditional).map {
+            Incompatibility(
+                rule: "EVALUATED_UNDER_CONDITION",
+                path: $0.path,
+                reason:
+                    "the reader allows it only where a branch or a condition that names it holds"
+            )
+        }
+    }
+
+    private func compareOtherProperties(
         _ reader: Subschema,
         _ written: WrittenValues
     ) throws(SchemaError) -> [Incompatibility] {
@@ -15,6 +51,12 @@ struct UnevaluatedComparison {
             mine.dropFirst().allSatisfy({ Self.otherProperties($0) == nil })
         else { return [] }
         let bounding = written.parts.filter { Self.otherProperties($0) != nil }
+        if comparison.tolerance == .lenient,
+            schema == Subschema.nothing
+                || bounding.allSatisfy({ Self.otherProperties($0) == Subschema.anything })
+        {
+            return []
+        }
         var found: [Incompatibility] = []
         for part in bounding.isEmpty
             ? [Subschema(additionalProperties: Subschema.anything)] : bounding
@@ -53,6 +95,12 @@ struct UnevaluatedComparison {
                 if !patterns.contains(where: pattern.isSame) { unnamed.append(theirs) }
             }
             if let others = Self.otherProperties(part) { unnamed.append(others) }
+            if let uri = part.metaSchema {
+                try comparison.budget.spend(mine.count * (1 + uri.utf8.count / 64))
+                if !mine.contains(where: { $0.metaSchema == uri }) {
+                    unnamed.append(Subschema.anything)
+                }
+            }
         }
         for theirs in unnamed {
             let reasons = try comparison.compare(schema, with: [theirs])
@@ -73,7 +121,7 @@ struct UnevaluatedComparison {
         return false
     }
 
-    func compareItems(
+    private func compareOtherItems(
         _ reader: Subschema,
         _ written: WrittenValues
     ) throws(SchemaError) -> [Incompatibility] {
@@ -113,9 +161,14 @@ struct UnevaluatedComparison {
         while next < all.count {
             let node = all[next]
             next += 1
-            var inner = node.allOf + (node.alternatives?.branches ?? [])
-            inner += node.dependencies.entries.map(\.value)
-            if let (test, then, otherwise) = node.conditional { inner += [test, then, otherwise] }
+            var inner = node.allOf
+            if followsConditions {
+                inner +=
+                    (node.alternatives?.branches ?? []) + node.dependencies.entries.map(\.value)
+                if let (test, then, otherwise) = node.conditional {
+                    inner += [test, then, otherwise]
+                }
+            }
             try comparison.budget.spend(1 + inner.count + node.patternProperties.count)
             for index in inner where seen.insert(index).inserted { all.append(nodes[index]) }
         }

@@ -44,7 +44,7 @@ struct WrittenValues {
     var isUnconditional: Bool {
         parts.allSatisfy {
             $0.alternatives == nil && $0.conditional == nil && $0.dependencies.entries.isEmpty
-                && $0.contains == nil
+                && $0.contains == nil && $0.metaSchema == nil
         }
     }
 
@@ -57,6 +57,43 @@ struct WrittenValues {
     func schemas(ofItem position: Int) -> [Int] {
         let found = parts.compactMap { $0.item(at: position) }
         return found.isEmpty && isUnconditional ? parts.compactMap(\.unevaluatedItems) : found
+    }
+
+    /// Whether types, listed values or a required property show that no value is among both.
+    func excludes(
+        _ other: WrittenValues,
+        of nodes: [Subschema],
+        _ budget: inout Budget
+    ) throws(SchemaError) -> Bool {
+        if try differs(from: other, &budget) { return true }
+        guard types.intersection(other.types) == .object else { return false }
+        let required = (parts + other.parts).flatMap(\.required.entries)
+        try budget.spend(required.count / 16)
+        for (name, _) in required {
+            let mine = try schemas(ofProperty: name, &budget)
+            let theirs = try other.schemas(ofProperty: name, &budget)
+            if try WrittenValues().adding(mine, of: nodes, &budget)
+                .differs(from: WrittenValues().adding(theirs, of: nodes, &budget), &budget)
+            {
+                return true
+            }
+        }
+        return false
+    }
+
+    private func differs(
+        from other: WrittenValues,
+        _ budget: inout Budget
+    ) throws(SchemaError) -> Bool {
+        try budget.spend(1 + (parts.count + other.parts.count) / 4)
+        guard !types.isDisjoint(with: other.types) else { return true }
+        let lists = [self, other].map { $0.parts.lazy.compactMap(\.values).first }
+        try budget.spend(lists.reduce(0) { $0 + ($1?.comparisonSteps ?? 0) })
+        if let mine = lists[0], let theirs = lists[1] {
+            return mine.keys.isDisjoint(with: theirs.keys)
+        }
+        let common = types.intersection(other.types)
+        return (lists[0] ?? lists[1])?.values.allSatisfy { !common.contains(.of($0)) } ?? false
     }
 
     /// Where the reader's bounds on numbers, strings and sizes are tighter than the writer's.

@@ -83,6 +83,12 @@ struct ProtobufSchema: SchemaFormat {
         return try comparison.run()
     }
 
+    func risks(reading writer: Self, limits: SchemaLimits) throws(SchemaError) -> [Incompatibility]
+    {
+        var comparison = ProtobufComparison(reader: types, writer: writer.types, limits: limits)
+        return try comparison.risks()
+    }
+
     func decode(
         _ payload: ArraySlice<UInt8>,
         limits: SchemaLimits
