@@ -47,6 +47,10 @@ package struct DecodedPayload: Sendable, Equatable {
     package let json: String
     /// The full name of the Protobuf message that the payload's indexes select.
     package let messageName: String?
+    /// The message that the indexes select for a writer that counts differently.
+    package var otherMessageName: String?
+    /// How many of the payload's Protobuf fields the schema lacks; `json` leaves them out.
+    package var omittedFields = 0
 
     package init(json: String, messageName: String? = nil) {
         self.json = json
@@ -138,8 +142,19 @@ package final class Schema: Sendable {
     ///
     /// It says nothing of the references.
     /// It is ASCII, because Swift's `==` takes different spellings in Unicode as equal.
-    package var canonicalForm: String {
-        let form = parsed.canonicalForm
+    package var canonicalForm: String { Self.ascii(parsed.canonicalForm) }
+
+    /// Equal also for an Avro schema with references and the same one as a generated class holds it.
+    ///
+    /// That has the references written out, and Java's spelling of numbers and attributes.
+    package func resolvedCanonicalForm(
+        limits: SchemaLimits = .standard
+    ) throws(SchemaError) -> String {
+        guard let avro = parsed as? AvroSchema else { return canonicalForm }
+        return Self.ascii(try avro.resolvedCanonicalForm(limits: limits))
+    }
+
+    static func ascii(_ form: String) -> String {
         guard form.utf8.contains(where: { $0 >= 0x80 }) else { return form }
         return form.unicodeScalars.reduce(into: "") {
             $0 += $1.isASCII ? String($1) : $1.escaped(asASCII: true)
@@ -151,6 +166,9 @@ package final class Schema: Sendable {
 
     /// For subjects named after records: an Avro type's or the first message's full name, or the `title`.
     package var recordName: String? { parsed.recordName }
+
+    /// Whether release 0.3.0 cannot parse `text`.
+    package var needsLevel4: Bool { parsed.needsLevel4 }
 
     package func text(
         as format: TextFormat,

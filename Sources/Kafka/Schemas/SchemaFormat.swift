@@ -10,6 +10,7 @@ protocol SchemaFormat: Sendable {
     var canonicalForm: String { get }
     var serializedText: String { get }
     var recordName: String? { get }
+    var needsLevel4: Bool { get }
 
     func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String
     func validate(limits: SchemaLimits) throws(SchemaError)
@@ -40,6 +41,7 @@ protocol SchemaFormat: Sendable {
 extension SchemaFormat {
     var canonicalForm: String { normalizedText }
     var serializedText: String { text }
+    var needsLevel4: Bool { false }
 
     func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String {
         format == .serialized ? serializedText : text
