@@ -55,6 +55,7 @@ SHORTER_RUNS |= {"--records 1000000": "--records 5000"}
 
 # What the examples of a section need, which decides the test that runs them.
 BROKER, CLUSTER, ROLLING, SIMULATOR = "broker", "cluster", "rolling restarts", "simulator"
+REGISTRY = "registry"
 
 
 class Block(NamedTuple):
@@ -100,7 +101,7 @@ BLOCKS = [
 
 
 def sections(need):
-    """The sections whose examples need a broker, a cluster on fixed ports, or the simulator."""
+    """The sections whose examples need a broker, a registry, a cluster, or the simulator."""
     commands = {}
     for block in BLOCKS:
         if block.is_run and not block.section.startswith(GUIDES):
@@ -109,6 +110,8 @@ def sections(need):
     def need_of(text):
         if "chronik-sim" in text:
             return SIMULATOR
+        if "chronik schema " in text:
+            return REGISTRY
         if "scripts/cluster restart" in text:
             return ROLLING
         return CLUSTER if "scripts/cluster" in text else BROKER

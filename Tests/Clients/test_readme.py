@@ -11,8 +11,9 @@ import yaml
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 import manual
-from broker import ENVIRONMENT, ROOT, SERVER
+from broker import ENVIRONMENT, ROOT, SERVER, Broker
 from manual import BLOCK_SECONDS, BLOCKS, PAGES
+from ports import free_address
 
 # Properties of clients, which are no settings of the broker.
 CLIENT_PROPERTIES = {
@@ -22,6 +23,17 @@ CLIENT_PROPERTIES = {
     "group.protocol",
     "transaction.timeout.ms",
 }
+
+
+@pytest.mark.parametrize("section", manual.sections(manual.REGISTRY))
+def test_examples_with_schemas_run_and_print_what_is_shown(section, tmp_path):
+    registry = free_address()
+    broker = Broker(tmp_path / "data", "--schema-registry-addr", registry).start()
+    try:
+        addresses = {"127.0.0.1:9092": broker.address, "127.0.0.1:8081": registry}
+        manual.run_section(section, tmp_path, addresses)
+    finally:
+        assert broker.stop() == 0, broker.read_log()
 
 
 @pytest.mark.parametrize("section", manual.sections(manual.BROKER))
@@ -145,6 +157,7 @@ UNLISTED |= {
 UNLISTED |= {
     "confluent.key.schema.validation",
     "confluent.key.subject.name.strategy",
+    "confluent.schema.validation.context.name",
     "confluent.value.schema.validation",
     "confluent.value.subject.name.strategy",
     "schema.registry.enable",
