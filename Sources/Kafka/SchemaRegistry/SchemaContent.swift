@@ -76,7 +76,9 @@ struct SchemaContent {
 
     /// Equal for Avro schemas that are equal once the types of their references are written out.
     func writtenOutFingerprint(of schema: Schema) -> [UInt8]? {
-        guard schema.type == .avro, let form = try? schema.text(as: .resolved) else { return nil }
+        guard schema.type == .avro, let form = try? schema.resolvedCanonicalForm() else {
+            return nil
+        }
         return HashFunction.sha256.hash(ByteSlice("written out " + form))
     }
 

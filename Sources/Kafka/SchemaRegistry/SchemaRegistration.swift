@@ -128,6 +128,11 @@ struct SchemaRegistration {
                 "A subject has at most \(Self.maxVersions) versions; delete some permanently."
             )
         }
+        if !settings.allowsLevel4,
+            try index.derive("needs level 4", from: content, in: state, { $0.needsLevel4 })
+        {
+            try settings.requireLevel4(for: "A schema that release 0.3.0 cannot parse")
+        }
         let number = if case .exactly(let number) = draft.version { number } else { last + 1 }
         let place = SubjectVersion(subject: subject, version: number)
         let added: StoredVersion

@@ -27,8 +27,18 @@ enum RegistrySeeds {
         POST|/subjects/a/versions|{"schema":"\"long\""}
         """#
 
+    private static let contracts = #"""
+        PUT|/config/a|{"compatibilityGroup":"g","validateFields":true,"defaultMetadata":{"tags":{"R.x":["T"]}},"overrideRuleSet":{"enableAt":"ALL"}}
+        POST|/subjects/a/versions|{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"x\",\"type\":\"int\"}]}","version":-1}
+        POST|/subjects/a/versions|{"metadata":{"properties":{"g":1,"confluent:reserved":"y, z"},"sensitive":["g"]},"propagateSchemaTags":true}
+        POST|/subjects/a/versions|{"ruleSet":{"domainRules":[{"name":"r","kind":"CONDITION","type":"CEL","params":{"k":"v"},"onFailure":"A,B"}]}}
+        POST|/subjects/a/versions/3/tags|{"tagsToAdd":[{"schemaEntity":{"entityPath":"R.x","entityType":"sr_field"},"tags":["T"]}],"rulesToRemove":["r"],"rulesToMerge":{}}
+        PUT|/config/b|{"alias":"a","normalize":null}
+        DELETE|/mode?recursive
+        """#
+
     static func all() -> [FuzzProgram.Seed] {
-        [("routes", routes), ("records", records)].map { name, text in
+        [("routes", routes), ("records", records), ("contracts", contracts)].map { name, text in
             (name, text.utf8.map { $0 == UInt8(ascii: "|") ? UInt8(ascii: "\t") : $0 })
         }
     }

@@ -1,0 +1,17 @@
+import JSONParsing
+
+extension RegistryDecision {
+    /// What the audit log says of the change, as `name=value`.
+    ///
+    /// Of metadata and rules it says only that there are some: they may hold secrets.
+    package func auditDetails(of request: RegistryRequest) -> [String] {
+        let flags = ["permanent", "force", "recursive"].compactMap { name in
+            request.query[name].map { "\(name)=\($0)" }
+        }
+        let names =
+            ["id", "version", "metadata", "ruleSet", "mode", "compatibility"]
+            + RegistryConfig.Member.allCases.map(\.rawValue)
+        let shown = (response.members ?? []).filter { names.contains($0.name) }
+        return flags + shown.map { "\($0.name)=\($0.value.members == nil ? $0.value.text : "set")" }
+    }
+}
