@@ -175,7 +175,7 @@ let package = Package(
         module("ShareDelivery", in: .node, ["ControlPlane"]),
         module("PartitionStates", in: .node, ["ShareDelivery", "Mirroring", "WriteCaching"]),
         module("Coordination", in: .node, ["ShareDelivery"]),
-        module("Registry", in: .node, ["ControlPlane", "SchemaRegistry"]),
+        module("Registry", in: .node, ["Arguments", "ControlPlane", "SchemaRegistry"]),
         module("Links", in: .node, ["Coordination", "Mirroring"]),
         module("Backup", in: .node, ["Coordination", "LogMaintenance"]),
         module("Undo", in: .node, ["Backup", "Mirroring"]),

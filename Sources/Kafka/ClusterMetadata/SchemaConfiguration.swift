@@ -69,19 +69,34 @@ package enum SubjectNameStrategy: String, Sendable, CaseIterable {
 package struct SchemaValidation: Sendable, Equatable {
     package let key: SubjectNameStrategy?
     package let value: SubjectNameStrategy?
+    /// The registry's context that has the subjects; it begins with a dot.
+    package let context: String
 
-    package init?(key: SubjectNameStrategy?, value: SubjectNameStrategy?) {
+    package init?(key: SubjectNameStrategy?, value: SubjectNameStrategy?, context: String = ".") {
         guard key != nil || value != nil else { return nil }
-        (self.key, self.value) = (key, value)
+        (self.key, self.value, self.context) = (key, value, context)
     }
 
     init?(_ lookup: (TopicConfigurationKey) -> String) {
         func strategy(_ keys: Keys) -> SubjectNameStrategy? {
             lookup(keys.validation) == "true" ? .init(rawValue: lookup(keys.strategy)) : nil
         }
-        self.init(key: strategy(Self.keyKeys), value: strategy(Self.valueKeys))
+        let named = lookup(Self.contextKey)
+        let name = named == Self.contextKey.defaultValue ? "" : named.filter { $0 != ":" }
+        self.init(
+            key: strategy(Self.keyKeys),
+            value: strategy(Self.valueKeys),
+            context: name.hasPrefix(".") ? name : "." + name
+        )
     }
 
+    static let contextKey = ConfigurationKey(
+        "confluent.schema.validation.context.name",
+        .text,
+        "default",
+        support: .since(.level4),
+        "The schema registry's context in which the schemas of keys and values must be registered."
+    )
     static let keyKeys = Keys(part: "key")
     static let valueKeys = Keys(part: "value")
 

@@ -164,6 +164,7 @@ extension ConfigurationKey {
             "Level used when compression.type is zstd."
         ),
         SchemaValidation.keyKeys.validation, SchemaValidation.keyKeys.strategy,
+        SchemaValidation.contextKey,
         SchemaValidation.valueKeys.validation, SchemaValidation.valueKeys.strategy,
         .init(
             "delete.retention.ms",

@@ -25,7 +25,7 @@ struct IDSkip {
     private let skipped: LogLosses
 
     init(after losses: LogLosses, in state: RegistryState) {
-        let known = state.skippedFor
+        let known = state.highestIDs.skippedFor
         let events = losses.events.filter { !known.events.contains($0) }
         var count = events.reduce(0) { $0 + Self.count(for: $1) }
         // A gap for each incarnation: those in between may have been restored from the same point.
@@ -50,15 +50,24 @@ struct IDSkip {
         in context: String,
         of state: RegistryState
     ) throws(RegistryError) -> (id: Int32, records: [RegistryRecord]) {
-        guard let id = Int32(exactly: Int64(state.highestID(in: context)) + count + 1) else {
+        let last = count > 0 ? floor(in: state) : state.highestIDs[context]
+        guard last < .max else {
             throw RegistryError(.notPermitted, "The highest id is in use; import with a free one.")
         }
-        let holders = state.holders[ContextID(context: context, id: id)]
-        precondition(holders == nil, "the new id \(id) belongs to \(holders ?? [])")
-        return (id, count > 0 ? [record(highestID: id)] : [])
+        let holders = state.holders[ContextID(context: context, id: last + 1)]
+        precondition(holders == nil, "the new id \(last + 1) belongs to \(holders ?? [])")
+        return (last + 1, record(in: state).map { [$0] } ?? [])
     }
 
-    func record(highestID: Int32) -> RegistryRecord {
-        RegistryState.record(highestID: highestID, skippedFor: skipped)
+    /// One for all contexts, since the lost end may have held contexts that nobody here knows.
+    private func floor(in state: RegistryState) -> Int32 {
+        Int32(clamping: Int64(state.highestIDs.ofAll) + count)
+    }
+
+    /// `nil` if there is nothing to skip.
+    func record(in state: RegistryState) -> RegistryRecord? {
+        guard count > 0 else { return nil }
+        let floor = floor(in: state)
+        return HighestIDs.record(id: floor, floor: floor, skippedFor: skipped)
     }
 }

@@ -3,6 +3,8 @@
 /// Each context has ids of its own.
 package struct QualifiedSubject: Sendable, Hashable {
     package static let defaultContext = "."
+    /// Has only a config and a mode, which apply to all contexts.
+    static let globalContext = ".__GLOBAL"
 
     /// It begins with a dot.
     package let context: String
@@ -14,7 +16,7 @@ package struct QualifiedSubject: Sendable, Hashable {
     /// A name without a context is in `parent`, as that of a reference or an alias is.
     package init(_ text: String, in parent: String = defaultContext) {
         let bytes = text.utf8
-        guard bytes.starts(with: ":.".utf8) else {
+        guard Self.namesContext(text) else {
             self.init(context: parent, name: text)
             return
         }
@@ -25,8 +27,13 @@ package struct QualifiedSubject: Sendable, Hashable {
         )
     }
 
+    static func namesContext(_ text: String) -> Bool { text.utf8.starts(with: ":.".utf8) }
+
     package var isInDefaultContext: Bool { context == Self.defaultContext }
 
     /// The spelling that is stored.
     package var text: String { isInDefaultContext ? name : ":\(context):\(name)" }
+
+    /// The spelling that means this subject in every context.
+    var fullText: String { ":\(context):\(name)" }
 }

@@ -8,6 +8,8 @@ package struct RegistryDecision: Sendable {
     package var records: [RegistryRecord] = []
     /// What the records change, for the audit log; `nil` for the whole registry.
     package var subject: String?
+    /// The response to an id could be another one once this node has caught up.
+    package var needsCurrentState = false
 
     /// Whether it is safe to append although `earlier` may have been committed.
     ///
@@ -32,7 +34,9 @@ package struct ResolvedSchema: Sendable {
 package final class RegistryCore {
     package struct Statistics: Sendable {
         package var subjects = 0, versions = 0, bytes = 0
-        package var skippedRecords = 0, conflicts = 0, parsedSchemas = 0
+        package var skippedRecords = 0, parsedSchemas = 0
+        /// The records and schemas that cannot be served in full, and the first few with their reasons.
+        package var problems = (count: 0, named: [String]())
         package var needsRepair = false, needsIndexing = false
 
         package init() {}
@@ -40,6 +44,7 @@ package final class RegistryCore {
 
     private let memoryBytes: Int
     private var state = RegistryState()
+    private var aliasAdmissions = AliasAdmissions()
     private let index: SchemaIndex
 
     /// Beyond `memoryBytes` nothing new is registered.
@@ -49,7 +54,9 @@ package final class RegistryCore {
         index = SchemaIndex(cacheBytes: memoryBytes / 4 / 64)
     }
 
-    package func apply(_ record: RegistryRecord) { state.apply(record) }
+    package func apply(_ record: RegistryRecord, at offset: Int64, timestamp: Int64? = nil) {
+        state.apply(record, at: offset, timestamp: timestamp)
+    }
 
     package var byteCount: Int { state.byteCount }
 
@@ -60,15 +67,14 @@ package final class RegistryCore {
     ///
     /// A registration skips them too, but the log may be cut over to another cluster before one comes.
     package func skip(after losses: LogLosses) -> RegistryRecord? {
-        let skip = IDSkip(after: losses, in: state)
-        guard skip.count > 0 else { return nil }
-        return skip.record(highestID: Int32(clamping: Int64(state.highestID) + skip.count))
+        IDSkip(after: losses, in: state).record(in: state)
     }
 
     package var statistics: Statistics {
         var all = Statistics()
         (all.subjects, all.versions) = (state.subjects.count, state.versionCount)
-        (all.skippedRecords, all.conflicts) = (state.skippedRecords, state.conflicts)
+        all.skippedRecords = state.problems.skippedCount
+        all.problems = state.problems.summary(of: state, unparsed: index.unparsed)
         (all.bytes, all.parsedSchemas) = (state.byteCount, index.cache.parseCount)
         all.needsIndexing = index.hasPending
         all.needsRepair = !repairs.isEmpty
@@ -79,7 +85,7 @@ package final class RegistryCore {
     package func takeAdmissionChanges() -> [(admission: SchemaAdmission, count: Int)] {
         updateIndex()
         defer { index.admissionChanges = [] }
-        return index.admissionChanges
+        return index.admissionChanges + aliasAdmissions.takeChanges(in: state)
     }
 
     private func updateIndex() {
@@ -121,13 +127,20 @@ package final class RegistryCore {
         }
     }
 
+    /// `subject` selects the context of an id; unless `isCurrent`, it must be one that has the id.
     package func schema(
         _ identifier: SchemaIdentifier,
+        subject: String? = nil,
+        isCurrent: Bool = true,
         _ access: RegistryAccess
     ) throws(RegistryError) -> ResolvedSchema {
         updateIndex()
-        let queries = RegistryQueries(state, index, RegistryRequest("GET", []), access)
-        let version = try queries.holder(of: identifier)
+        let found = try SchemaLookup(state: state, access: access).find(
+            identifier,
+            subject: subject
+        )
+        guard isCurrent || found.isFinal else { throw RegistryError(.noSchema, "Schema not found") }
+        let version = found.version
         return ResolvedSchema(
             id: version.id,
             subject: version.place.subject,
@@ -144,9 +157,7 @@ package final class RegistryCore {
         allowsLevel4: Bool = true,
         losses: LogLosses = LogLosses()
     ) throws(RegistryError) -> RegistryDecision {
-        let route = try RegistryRoute(request)
-        try Self.authorize(route, access)
-        try checkSpelling(of: request.segments.dropFirst())
+        let asked = try RegistryRoute(request)
         updateIndex()
         let queries = RegistryQueries(state, index, request, access)
         let settings = RegistrySettings(
@@ -156,6 +167,11 @@ package final class RegistryCore {
             isMirrored: isMirrored,
             allowsLevel4: allowsLevel4
         )
+        let contexts = RegistryContexts(settings: settings, access: access)
+        let route = try contexts.resolve(asked)
+        func adding(_ decision: RegistryDecision) throws(RegistryError) -> RegistryDecision {
+            try fitting(contexts.opening(decision))
+        }
         let deletion = SchemaDeletion(settings: settings)
         let registration = SchemaRegistration(
             settings: settings,
@@ -167,40 +183,32 @@ package final class RegistryCore {
         switch route {
         case .root: response = .object([])
         case .types: response = .array(SchemaType.allCases.map { .string($0.rawValue) })
-        case .contexts: response = .array([.string(".")])
-        case .schemas: response = queries.schemas()
-        case .subjects: response = queries.subjects()
-        case .schema(let identifier, let part): response = try queries.schema(identifier, part)
-        case .versions(let subject): response = try queries.versions(of: subject)
+        case .server(let part): response = queries.server(part)
+        case .contexts: response = contexts.list()
+        case .schemas: response = try queries.listings.schemas()
+        case .subjects: response = queries.listings.subjects()
+        case .schema(let identifier, let part): return try queries.schema(identifier, part)
+        case .versions(let subject): response = try queries.listings.versions(of: subject)
+        case .latestWithMetadata(let subject):
+            response = try queries.latestWithMetadata(of: subject)
         case .version(let place, let part): response = try queries.version(place, part)
         case .lookUp(let subject):
             response = .object(try queries.members(of: registration.lookUp(in: subject)))
         case .test(let subject, let version): response = try registration.test(subject, version)
         case .config(let subject): response = try settings.config(of: subject)
         case .mode(let subject): response = try settings.mode(of: subject)
-        case .register(let subject): return try fitting(registration.register(in: subject))
-        case .setConfig(let subject): return try fitting(settings.setConfig(of: subject))
-        case .setMode(let subject): return try fitting(settings.setMode(of: subject))
+        case .register(let subject):
+            return try adding(queries.formatted(registration.register(in: subject)))
+        case .tag(let place): return try adding(registration.changeTags(of: place))
+        case .setConfig(let subject): return try adding(settings.setConfig(of: subject))
+        case .setMode(let subject): return try adding(settings.setMode(of: subject))
+        case .deleteContext(let context): return try contexts.delete(context)
         case .deleteSubject(let subject): return try deletion.delete(subject)
         case .deleteVersion(let place): return try deletion.delete(place)
         case .deleteConfig(let subject): return try settings.deleteConfig(of: subject)
         case .deleteMode(let subject): return try settings.deleteMode(of: subject)
         }
         return RegistryDecision(response: response)
-    }
-
-    /// Strings are equal in all their Unicode forms, but ACLs and compaction compare bytes.
-    private func checkSpelling(of names: ArraySlice<String>) throws(RegistryError) {
-        for name in names.map(\.withoutDefaultContext) {
-            let stored = [
-                state.subjects.index(forKey: name).map { state.subjects.keys[$0] },
-                state.configs.index(forKey: name).flatMap { state.configs.keys[$0] },
-                state.modes.index(forKey: name).flatMap { state.modes.keys[$0] },
-            ]
-            guard stored.allSatisfy({ $0?.utf8.elementsEqual(name.utf8) ?? true }) else {
-                throw RegistryError(.invalidSubject, "The subject exists in another Unicode form.")
-            }
-        }
     }
 
     private func fitting(_ decision: RegistryDecision) throws(RegistryError) -> RegistryDecision {
@@ -213,25 +221,5 @@ package final class RegistryCore {
             "The registry is at its limit of \(memoryBytes) bytes; delete subjects permanently, or "
                 + "raise memory.bytes."
         )
-    }
-
-    private static func authorize(
-        _ route: RegistryRoute,
-        _ access: RegistryAccess
-    ) throws(RegistryError) {
-        switch route {
-        // These show only the subjects that the caller may describe, or name none.
-        case .root, .types, .contexts, .schemas, .subjects, .schema, .config(nil), .mode(nil): break
-        case .versions(let subject), .lookUp(let subject), .test(let subject, _),
-            .config(let subject?), .mode(let subject?):
-            try access.require(.describe, subject: subject)
-        case .version(let place, _): try access.require(.describe, subject: place.subject)
-        case .register(let subject): try access.require(.write, subject: subject)
-        case .deleteSubject(let subject): try access.require(.delete, subject: subject)
-        case .deleteVersion(let place): try access.require(.delete, subject: place.subject)
-        case .setConfig(let subject), .deleteConfig(let subject), .setMode(let subject),
-            .deleteMode(let subject):
-            try access.require(.alterConfigs, subject: subject)
-        }
     }
 }

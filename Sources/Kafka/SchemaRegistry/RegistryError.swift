@@ -13,8 +13,8 @@ package struct RegistryError: Error, Equatable, CustomStringConvertible {
         case versionSoftDeleted = 40406, versionNotSoftDeleted
         case noLevel = 40408, noMode
         case invalidSchema = 42201, invalidVersion, invalidLevel, invalidMode
-        case notPermitted = 42205, referenced
-        case invalidSubject = 42208
+        case notPermitted = 42205, referenced, idMismatch
+        case invalidSubject = 42208, tooLarge, invalidRuleSet, contextNotEmpty
         case store = 50001, timeout
         case noLeader = 50004
     }
@@ -57,13 +57,17 @@ package struct RegistryPermission: Sendable, Equatable {
     package let type: ResourceType
     package let name: String
 
-    /// A subject is guarded by the topic of its name without `-key` or `-value`; `nil` by the cluster.
+    /// A subject is guarded by the topic of its name without the context and `-key` or `-value`.
+    ///
+    /// The cluster guards `nil` and the settings of a context.
     package init(_ operation: AclOperation, subject: String?) {
         self.operation = operation
-        type = subject == nil ? .cluster : .topic
+        let own = subject.map { QualifiedSubject($0).name } ?? ""
+        type = own.isEmpty ? .cluster : .topic
         name =
-            subject.map { $0.removing(suffix: "-value") ?? $0.removing(suffix: "-key") ?? $0 }
-            ?? ResourceType.clusterName
+            own.isEmpty
+            ? ResourceType.clusterName
+            : own.removing(suffix: "-value") ?? own.removing(suffix: "-key") ?? own
     }
 }
 
@@ -73,7 +77,9 @@ package struct RegistryAccess: Sendable {
 
     package init(allows: @escaping @Sendable (RegistryPermission) -> Bool) { self.allows = allows }
 
-    func sees(_ subject: String) -> Bool { allows(RegistryPermission(.describe, subject: subject)) }
+    func sees(_ subject: String?) -> Bool {
+        allows(RegistryPermission(.describe, subject: subject))
+    }
 
     func require(_ operation: AclOperation, subject: String?) throws(RegistryError) {
         let permission = RegistryPermission(operation, subject: subject)

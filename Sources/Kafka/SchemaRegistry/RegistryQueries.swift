@@ -1,12 +1,8 @@
 import JSONParsing
 import Schemas
-import Security
 
-/// Answers the requests that read schemas and subjects.
+/// Answers the requests that read one schema.
 struct RegistryQueries {
-    private static let maxListedSchemas = 1_000
-    private static let maxListedBytes = 8 << 20
-
     private let state: RegistryState
     private let index: SchemaIndex
     private let request: RegistryRequest
@@ -21,122 +17,172 @@ struct RegistryQueries {
         (self.state, self.index, self.request, self.access) = (state, index, request, access)
     }
 
-    private func isListed(_ version: StoredVersion) -> Bool {
-        request.flag("deletedOnly")
-            ? version.isDeleted : !version.isDeleted || request.flag("deleted")
+    var listings: RegistryListings {
+        RegistryListings(state: state, request: request, access: access)
     }
 
-    private var listedSubjects: [String] {
-        let prefix = request.query["subjectPrefix"]?.withoutDefaultContext ?? ""
-        let wanted = prefix == ":*:" ? "" : prefix
-        return state.subjects.filter { name, versions in
-            name.hasPrefix(wanted) && access.sees(name)
-                && (request.flag("deletedOnly")
-                    ? versions.values.allSatisfy(isListed)
-                    : versions.values.contains(where: isListed))
-        }.keys.sorted()
-    }
+    private var lookup: SchemaLookup { SchemaLookup(state: state, access: access) }
 
-    func subjects() -> ExactJSON { .array(request.page(of: listedSubjects).map { .string($0) }) }
-
-    func schemas() -> ExactJSON {
-        let all = listedSubjects.flatMap { subject in
-            state.versions(of: subject, withDeleted: true).filter(isListed)
-                .suffix(request.flag("latestOnly") ? 1 : .max)
+    func server(_ part: RegistryRoute.ServerPart) -> ExactJSON {
+        switch part {
+        case .id:
+            let clusters: Members = [
+                ("kafka-cluster", .string(request.server.clusterID)),
+                ("schema-registry-cluster", .string("schema-registry")),
+            ]
+            let scope: Members = [("path", .array([])), ("clusters", .object(clusters))]
+            return .object([("scope", .object(scope))])
+        case .version: return .object([("version", .string(request.server.release))])
+        case .deployment: return .object([("attributes", .array([]))])
         }
-        var bytes = 0
-        let fitting = request.page(of: all, atMost: Self.maxListedSchemas).prefix { version in
-            defer { bytes += version.byteCount }
-            return bytes < Self.maxListedBytes
-        }
-        return .array(fitting.map { .object($0.members) })
-    }
-
-    func versions(of subject: String) throws(RegistryError) -> ExactJSON {
-        let listed = state.versions(of: subject, withDeleted: true).filter(isListed)
-        guard !listed.isEmpty else { throw .noSubject(subject) }
-        return .array(request.page(of: listed).map { .integer($0.place.version) })
     }
 
     func version(
         _ place: SubjectVersion,
         _ part: RegistryRoute.VersionPart
     ) throws(RegistryError) -> ExactJSON {
-        let version = try state.find(place, withDeleted: request.flag("deleted"))
+        let withDeleted = request.flag("deleted")
+        // For its referrers a version may be deleted, but the latest is one that is not.
+        let mayBeDeleted = withDeleted || part == .referencedby && place.version != -1
+        let version = try state.find(place, withDeleted: mayBeDeleted)
         switch part {
         case .whole: return .object(try members(of: version))
-        case .schema: return .string(try text(of: version))
+        case .schema: return .string(try text(of: version.content))
         case .referencedby:
             let ids = (state.referrers[version.place] ?? []).compactMap { state[$0] }
-                .filter { !$0.isDeleted && access.sees($0.place.subject) }.map(\.id)
-            return .array(request.page(of: Set(ids).sorted()).map { .integer($0) })
+                .filter { (withDeleted || !$0.isDeleted) && access.sees($0.place.subject) }
+                .map(\.contextID)
+            return .array(request.page(of: Set(ids).sorted()).map { .integer($0.id) })
         }
     }
 
-    /// A version that has the schema, deleted or not, and that the caller may describe.
-    func holder(of identifier: SchemaIdentifier) throws(RegistryError) -> StoredVersion {
-        let places = holders(of: identifier)
-        guard let first = places.first else {
-            guard case .id(let id) = identifier else {
-                throw RegistryError(.noSchema, "Schema not found")
-            }
-            throw RegistryError(.noSchema, "Schema \(id) not found")
+    /// The newest version whose metadata has all the properties that the parameters name.
+    func latestWithMetadata(of subject: String) throws(RegistryError) -> ExactJSON {
+        let (keys, values) = (request.values("key"), request.values("value"))
+        guard keys.count == values.count else {
+            throw RegistryError(.badRequest, "Each parameter key needs a parameter value.")
         }
-        guard let version = places.first(where: { access.sees($0.subject) }).flatMap({ state[$0] })
-        else {
-            throw .forbidden(
-                RegistryPermission(.describe, subject: first.subject),
-                "This needs an ACL that allows describe on the topic of a subject with that schema."
-            )
+        let versions = state.versions(of: subject, withDeleted: request.flag("deleted"))
+        guard !versions.isEmpty else { throw .noSubject(subject) }
+        let found = versions.last { version in
+            version.content.metadata != nil
+                && zip(keys, values).allSatisfy { version.content.property($0) == $1 }
         }
-        return version
-    }
-
-    private func holders(of identifier: SchemaIdentifier) -> [SubjectVersion] {
-        switch identifier {
-        case .id(let id): state.holders[ContextID(context: ".", id: id)] ?? []
-        case .guid(let guid):
-            Set(state.ids[guid] ?? []).sorted().flatMap { state.holders[$0] ?? [] }
-        }
+        guard let found else { throw RegistryError(.noSchema, "Schema not found") }
+        return .object(try members(of: found))
     }
 
     func schema(
         _ identifier: SchemaIdentifier,
         _ part: RegistryRoute.SchemaPart
-    ) throws(RegistryError) -> ExactJSON {
-        let version = try holder(of: identifier)
-        var listed: [SubjectVersion] {
-            holders(of: identifier).filter {
-                access.sees($0.subject) && state[$0].map(isListed) == true
-            }
+    ) throws(RegistryError) -> RegistryDecision {
+        let subject = request.qualified(request.query["subject"] ?? "")
+        let found = try lookup.find(identifier, subject: subject)
+        var seen: [StoredVersion] {
+            found.holders.filter { access.sees($0.subject) }.compactMap { state[$0] }
         }
+        var listed: [SubjectVersion] { seen.filter(listings.isListed).map(\.place) }
+        let response: ExactJSON
         switch part {
         case .whole:
-            let all = try members(of: version)
-            return .object(all.filter { $0.name != "subject" && $0.name != "version" })
-        case .schema: return .string(try text(of: version))
+            var all = try members(of: found.version)
+            if subject.isEmpty { all.removeAll { $0.name == "subject" || $0.name == "version" } }
+            if request.flag("fetchMaxId") {
+                all.append(("maxId", .integer(state.highestIDs[found.version.place.context])))
+            }
+            response = .object(all)
+        case .schema: response = .string(try text(of: found.version.content))
         case .subjects:
             let names = Set(listed.map(\.subject)).sorted()
-            return .array(request.page(of: names).map { .string($0) })
+            response = .array(request.page(of: names).map { .string($0) })
         case .versions:
-            return .array(
+            response = .array(
                 request.page(of: listed).map {
                     .object([("subject", .string($0.subject)), ("version", .integer($0.version))])
                 }
             )
+        case .ids:
+            response = .array(
+                Set(seen.map(\.contextID)).sorted().map {
+                    .object([("context", .string($0.context)), ("id", .integer($0.id))])
+                }
+            )
         }
+        var decision = RegistryDecision(response: response)
+        decision.needsCurrentState = !found.isFinal || request.flag("fetchMaxId")
+        return decision
     }
 
     func members(of version: StoredVersion) throws(RegistryError) -> Members {
-        let text = try text(of: version)
-        let members = version.members.map { $0.name == "schema" ? ($0.name, .string(text)) : $0 }
-        return members + (version.isDeleted ? [("deleted", .bool(true))] : [])
+        var shown = version.shownMembers
+        for (position, member) in shown.enumerated() {
+            switch member.name {
+            case "schema": shown[position].value = .string(try text(of: version.content))
+            case "references": shown[position].value = references(of: version)
+            default: break
+            }
+        }
+        let tagged = try taggedEntities(of: version.content)
+        return shown + (tagged.isEmpty ? [] : [("schemaTags", .array(tagged))])
     }
 
-    private func text(of version: StoredVersion) throws(RegistryError) -> String {
-        guard request.query["format"] == "serialized", version.content.type == "PROTOBUF" else {
-            return version.content.text
+    /// The decision of a registration, with its schema in the format that was asked for.
+    func formatted(_ decision: RegistryDecision) throws(RegistryError) -> RegistryDecision {
+        let context = QualifiedSubject(decision.response["subject"]?.stringValue ?? "").context
+        guard request.format != nil, let members = decision.response.members,
+            let content = SchemaContent(decision.response, in: context)
+        else { return decision }
+        let text = ExactJSON.string(try text(of: content))
+        return RegistryDecision(
+            response: .object(members.map { $0.name == "schema" ? ($0.name, text) : $0 }),
+            records: decision.records,
+            subject: decision.subject
+        )
+    }
+
+    /// A reference also gets its context where a client that asked for its name alone would get another subject.
+    private func references(of version: StoredVersion) -> ExactJSON {
+        .array(
+            version.content.references.map { reference in
+                let (written, target) = (reference.subject, reference.target)
+                var isClear: Bool {
+                    request.context == version.place.context
+                        || (try? lookup.subject(named: written)) == target.subject
+                }
+                let isKept =
+                    QualifiedSubject.namesContext(written) || written == target.subject
+                    || request.query["referenceFormat"] != "qualified" && isClear
+                return .object([
+                    ("name", .string(reference.name)),
+                    ("subject", .string(isKept ? written : target.subject)),
+                    ("version", .integer(target.version)),
+                ])
+            }
+        )
+    }
+
+    private func text(of content: SchemaContent) throws(RegistryError) -> String {
+        guard let format = request.format,
+            content.type == (format == .resolved ? SchemaType.avro : .protobuf).rawValue
+        else { return content.text }
+        return try index.derive(format.rawValue, from: content, in: state) {
+            try $0.text(as: format)
         }
-        return try index.schema(of: version, in: state).serializedText
+    }
+
+    private func taggedEntities(of content: SchemaContent) throws(RegistryError) -> [ExactJSON] {
+        let wanted = Set(request.values("findTags"))
+        guard !wanted.isEmpty else { return [] }
+        let all = try index.derive("tagged entities", from: content, in: state) {
+            try $0.taggedEntities()
+        }
+        return all.filter { wanted.contains("*") || !wanted.isDisjoint(with: $0.tags) }.map {
+            let entity: Members = [
+                ("entityPath", .string($0.path)), ("entityType", .string($0.kind.rawValue)),
+            ]
+            return .object([
+                ("schemaEntity", .object(entity)), ("tags", .array($0.tags.map(ExactJSON.string))),
+            ])
+        }
     }
 }

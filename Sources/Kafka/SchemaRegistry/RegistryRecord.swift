@@ -31,25 +31,34 @@ struct ContextID: Hashable, Comparable {
 
 /// What a record is about.
 ///
-/// A subject of `nil` is the whole registry.
+/// A subject of `nil` is the default context.
 enum RegistryKey: Hashable {
     case schema(SubjectVersion)
     case config(String?)
     case mode(String?)
     case deleteSubject(String)
     case clearSubject(String?)
+    case context(String)
     /// Outlives the schema that had the id; a NOOP, which other registries skip.
-    case highestID
+    case highestID(context: String)
+    /// Ties a subject to a topic in Confluent's registry; not served here.
+    case association(String?)
     /// Of a kind that changes nothing here.
     case other
 
     private static let highestIDSubject = "__chronik_highest_id"
+    static let tenant = "default"
 
     init?(_ bytes: [UInt8]) {
-        guard let json = ExactJSON.document(bytes), let type = json["keytype"]?.stringValue else {
-            return nil
-        }
-        let subject = json["subject"]?.stringValue
+        guard let json = ExactJSON.document(bytes) else { return nil }
+        self.init(json)
+    }
+
+    init?(_ json: ExactJSON) {
+        guard let type = json["keytype"]?.stringValue else { return nil }
+        let written = json["subject"]?.stringValue
+        let qualified = written.map { QualifiedSubject($0) }
+        let subject = written == ":.:" ? nil : qualified?.text
         switch type {
         case "SCHEMA":
             guard let subject, let version = json["version"]?.int32Value, version > 0 else {
@@ -61,39 +70,57 @@ enum RegistryKey: Hashable {
         case "DELETE_SUBJECT":
             guard let subject else { return nil }
             self = .deleteSubject(subject)
-        case "CLEAR_SUBJECT": self = .clearSubject(subject)
-        case "NOOP" where subject == Self.highestIDSubject: self = .highestID
+        case "CLEAR_SUBJECT": self = .clearSubject(qualified?.text)
+        case "CONTEXT":
+            guard let context = json["context"]?.stringValue, context.utf8.first == 0x2e else {
+                return nil
+            }
+            self = .context(context)
+        case "ASSOC": self = .association(subject)
+        case "NOOP" where qualified?.name == Self.highestIDSubject:
+            self = .highestID(context: qualified?.context ?? QualifiedSubject.defaultContext)
         default: self = .other
+        }
+    }
+
+    var subject: String? {
+        switch self {
+        case .schema(let place): place.subject
+        case .deleteSubject(let subject): subject
+        case .config(let subject), .mode(let subject), .clearSubject(let subject),
+            .association(let subject):
+            subject
+        case .highestID(let context):
+            QualifiedSubject(context: context, name: Self.highestIDSubject).text
+        case .context, .other: nil
         }
     }
 
     /// Compaction compares keys as bytes, so the members are in Confluent's order.
     var bytes: [UInt8] {
-        let (type, subject): (String, String?) =
+        let type =
             switch self {
-            case .schema(let place): ("SCHEMA", place.subject)
-            case .config(let subject): ("CONFIG", subject)
-            case .mode(let subject): ("MODE", subject)
-            case .deleteSubject(let subject): ("DELETE_SUBJECT", subject)
-            case .clearSubject(let subject): ("CLEAR_SUBJECT", subject)
-            case .highestID: ("NOOP", Self.highestIDSubject)
-            case .other: ("NOOP", nil)
+            case .schema: "SCHEMA"
+            case .config: "CONFIG"
+            case .mode: "MODE"
+            case .deleteSubject: "DELETE_SUBJECT"
+            case .clearSubject: "CLEAR_SUBJECT"
+            case .context: "CONTEXT"
+            case .association: "ASSOC"
+            case .highestID, .other: "NOOP"
             }
-        var members: Members = [
-            ("keytype", .string(type)), ("subject", subject.map(ExactJSON.string) ?? .null),
-        ]
-        if case .schema(let place) = self {
-            members += [("version", .integer(place.version)), ("magic", .integer(1))]
-        } else {
-            members.append(("magic", .integer(0)))
-        }
-        return Array(ExactJSON.object(members).text.utf8)
+        let named = (name: "subject", value: subject.map(ExactJSON.string) ?? .null)
+        let members: Members =
+            switch self {
+            case .schema(let place):
+                [named, ("version", .integer(place.version)), ("magic", .integer(1))]
+            case .context(let name):
+                [
+                    ("tenant", .string(Self.tenant)), ("context", .string(name)),
+                    ("magic", .integer(0)),
+                ]
+            default: [named, ("magic", .integer(0))]
+            }
+        return Array(ExactJSON.object([("keytype", .string(type))] + members).text.utf8)
     }
-}
-
-extension String {
-    var withoutDefaultContext: String { hasPrefix(":.:") ? String(dropFirst(3)) : self }
-
-    /// Each of Confluent's contexts has ids of its own.
-    var isInOtherContext: Bool { hasPrefix(":.") }
 }

@@ -3,11 +3,28 @@ import Schemas
 
 /// A request of Confluent's HTTP API.
 package struct RegistryRequest: Sendable {
+    package typealias Parameter = (name: String, value: String)
+
+    private static let flags: Set<String> = [
+        "aliases", "defaultToGlobal", "deleted", "deletedAsNegative", "deletedOnly", "fetchMaxId",
+        "force", "latestOnly", "normalize", "permanent", "recursive", "verbose",
+    ]
+
     package let method: String
     /// The path's parts, without escapes.
     package let segments: [String]
+    /// The first value of each parameter.
     package let query: [String: String]
     package let body: [UInt8]
+    /// Of the node that was asked, for `/v1/metadata`.
+    package var server = (clusterID: "", release: "")
+    private let parameters: [Parameter]
+
+    package init(_ method: String, _ segments: [String], parameters: [Parameter], body: [UInt8]) {
+        (self.method, self.segments, self.body) = (method, segments, body)
+        self.parameters = parameters
+        query = Dictionary(parameters.map { ($0.name, $0.value) }) { first, _ in first }
+    }
 
     package init(
         _ method: String,
@@ -15,12 +32,12 @@ package struct RegistryRequest: Sendable {
         query: [String: String] = [:],
         body: [UInt8] = []
     ) {
-        (self.method, self.segments, self.query, self.body) = (method, segments, query, body)
+        self.init(method, segments, parameters: query.map { ($0.key, $0.value) }, body: body)
     }
 
-    /// Whether a success is right however old the state is: an id never changes its meaning.
+    /// Whether a success may be right however old the state is: an id never changes its meaning.
     package var asksForID: Bool {
-        method == "GET" && segments.count == 3 && segments[0] == "schemas"
+        if case .schema(_, .whole)? = try? RegistryRoute(self) { true } else { false }
     }
 
     /// Whether the response is a string that is sent as it is.
@@ -31,19 +48,82 @@ package struct RegistryRequest: Sendable {
         }
     }
 
+    /// Whether a success has the status 204.
+    package var hasEmptyResponse: Bool {
+        if case .deleteContext? = try? RegistryRoute(self) { true } else { false }
+    }
+
     /// For the audit log.
     package var name: String { "\(method) /\(segments.joined(separator: "/"))" }
 
     /// Throws the errors that do not depend on the registry's state.
     package func checkRoute() throws(RegistryError) { _ = try RegistryRoute(self) }
 
+    // MARK: Contexts
+
+    /// The C of a path that begins with `/contexts/C`, with its dot and without colons.
+    var context: String? {
+        guard segments.count > 1, segments[0] == "contexts" else { return nil }
+        var name = segments[1].utf8[...]
+        if name.first == UInt8(ascii: ":") { name.removeFirst() }
+        if name.last == UInt8(ascii: ":") { name.removeLast() }
+        return (name.first == UInt8(ascii: ".") ? "" : ".") + String(decoding: name, as: UTF8.self)
+    }
+
+    /// The segments after the context.
+    var path: [String] { context == nil ? segments : Array(segments.dropFirst(2)) }
+
+    /// Whether the subject of the path is in no context but the one that the path says.
+    var namesContext: Bool {
+        context != nil || segments.contains(where: QualifiedSubject.namesContext)
+    }
+
+    /// A subject or a prefix, in the path's context unless it names its own.
+    func qualified(_ text: String) -> String {
+        guard let context, !QualifiedSubject.namesContext(text) else { return text }
+        return QualifiedSubject(context: context, name: text).fullText
+    }
+
+    // MARK: Parameters
+
     /// Python writes `True`.
     func flag(_ name: String) -> Bool { query[name]?.lowercased() == "true" }
+
+    func values(_ name: String) -> [String] { parameters.filter { $0.name == name }.map(\.value) }
+
+    var format: TextFormat? { query["format"].flatMap { TextFormat(rawValue: $0.lowercased()) } }
+
+    /// A value that was ignored would answer another question than the one that was asked.
+    func checkParameters() throws(RegistryError) {
+        for (name, given) in parameters where !given.isEmpty {
+            let (value, choices): (String, [String]) =
+                switch name {
+                case "format":
+                    (given.lowercased(), ["default"] + TextFormat.allCases.map(\.rawValue))
+                case "referenceFormat": (given, ["default", "qualified"])
+                case _ where Self.flags.contains(name): (given.lowercased(), ["true", "false"])
+                default: (given, [])
+                }
+            let expected: String? =
+                switch name {
+                case "offset": Int(value) ?? -1 >= 0 ? nil : "a whole number from 0"
+                case "limit": Int(value) != nil ? nil : "a whole number"
+                default:
+                    choices.isEmpty || choices.contains(value)
+                        ? nil : "one of \(choices.joined(separator: ", "))"
+                }
+            guard let expected else { continue }
+            throw RegistryError(
+                .badRequest,
+                "The parameter \(name) is '\(given.prefix(64))'; expected \(expected)."
+            )
+        }
+    }
 
     func page<Item>(of items: [Item], atMost most: Int = .max) -> ArraySlice<Item> {
         let limit = query["limit"].flatMap { Int($0) } ?? -1
         return items.dropFirst(max(0, query["offset"].flatMap { Int($0) } ?? 0))
-            .prefix(limit < 0 ? most : min(limit, most))
+            .prefix(limit <= 0 ? most : min(limit, most))
     }
 
     func json() throws(RegistryError) -> ExactJSON {
@@ -54,112 +134,5 @@ package struct RegistryRequest: Sendable {
             )
         }
         return json
-    }
-}
-
-/// What a request asks for.
-///
-/// A version of -1 is the latest.
-enum RegistryRoute {
-    enum SchemaPart: String {
-        case whole = "", schema, subjects, versions
-    }
-
-    enum VersionPart: String {
-        case whole = "", schema, referencedby
-    }
-
-    case root, types, contexts, schemas, subjects
-    case schema(SchemaIdentifier, SchemaPart)
-    case versions(String)
-    case version(SubjectVersion, VersionPart)
-    case lookUp(String)
-    case register(String)
-    case deleteSubject(String)
-    case deleteVersion(SubjectVersion)
-    /// Without a version: against those that the subject's level names.
-    case test(String, version: Int32?)
-    case config(String?), setConfig(String?), deleteConfig(String?)
-    case mode(String?), setMode(String?), deleteMode(String?)
-
-    static let maxSubjectBytes = 255
-
-    init(_ request: RegistryRequest) throws(RegistryError) {
-        guard let routes = try Self.routes(at: request.segments) else {
-            throw RegistryError(.noRoute, "HTTP 404 Not Found")
-        }
-        guard let route = routes[request.method == "HEAD" ? "GET" : request.method] else {
-            let allowed = routes.keys.sorted().joined(separator: ", ")
-            throw RegistryError(.badMethod, "HTTP 405 Method Not Allowed; expected \(allowed)")
-        }
-        self = route
-    }
-
-    /// By method.
-    private static func routes(at path: [String]) throws(RegistryError) -> [String: Self]? {
-        func part(_ index: Int) -> String { index < path.count ? path[index] : "" }
-        switch (part(0), path.count) {
-        case (_, 0): return ["GET": .root]
-        case ("contexts", 1): return ["GET": .contexts]
-        case ("schemas", 1): return ["GET": .schemas]
-        case ("schemas", 2) where part(1) == "types": return ["GET": .types]
-        case ("schemas", 3...4) where part(1) == "ids" || part(1) == "guids":
-            guard let shown = SchemaPart(rawValue: part(3)) else { return nil }
-            let identifier: SchemaIdentifier? =
-                part(1) == "ids"
-                ? Int32(part(2)).map { .id($0) } : SchemaGUID(part(2)).map { .guid($0) }
-            guard let identifier else { throw RegistryError(.noSchema, "Schema not found") }
-            return ["GET": .schema(identifier, shown)]
-        case ("subjects", 1): return ["GET": .subjects]
-        case ("subjects", 2):
-            let subject = try subject(part(1))
-            return ["POST": .lookUp(subject), "DELETE": .deleteSubject(subject)]
-        case ("subjects", 3) where part(2) == "versions":
-            let subject = try subject(part(1))
-            return ["GET": .versions(subject), "POST": .register(subject)]
-        case ("subjects", 4...5) where part(2) == "versions":
-            guard let shown = VersionPart(rawValue: part(4)) else { return nil }
-            let place = SubjectVersion(subject: try subject(part(1)), version: try version(part(3)))
-            guard shown == .whole else { return ["GET": .version(place, shown)] }
-            return ["GET": .version(place, shown), "DELETE": .deleteVersion(place)]
-        case ("compatibility", 4...5) where part(1) == "subjects" && part(3) == "versions":
-            let version = path.count == 5 ? try version(part(4)) : nil
-            return ["POST": .test(try subject(part(2)), version: version)]
-        case ("config", 1...2):
-            let name = path.count == 2 ? try subject(part(1)) : nil
-            return ["GET": .config(name), "PUT": .setConfig(name), "DELETE": .deleteConfig(name)]
-        case ("mode", 1...2):
-            let name = path.count == 2 ? try subject(part(1)) : nil
-            return ["GET": .mode(name), "PUT": .setMode(name), "DELETE": .deleteMode(name)]
-        default: return nil
-        }
-    }
-
-    private static func subject(_ text: String) throws(RegistryError) -> String {
-        let subject = text.withoutDefaultContext
-        guard !subject.isInOtherContext else {
-            throw RegistryError(.invalidSubject, "Only the default context is supported.")
-        }
-        guard (1...maxSubjectBytes).contains(subject.utf8.count),
-            !subject.utf8.contains(where: { $0 < 0x20 || $0 == 0x7f }),
-            // It equals "K" as a string, but not for a topic's ACLs.
-            !subject.unicodeScalars.contains("\u{212A}")
-        else {
-            throw RegistryError(
-                .invalidSubject,
-                "A subject has 1 to \(maxSubjectBytes) bytes, without control characters or the Kelvin sign."
-            )
-        }
-        return subject
-    }
-
-    private static func version(_ text: String) throws(RegistryError) -> Int32 {
-        guard let version = text == "latest" ? -1 : Int32(text), version > 0 || version == -1 else {
-            throw RegistryError(
-                .invalidVersion,
-                "The version '\(text.prefix(64))' is not valid; expected 1 to \(Int32.max), or latest."
-            )
-        }
-        return version
     }
 }

@@ -12,28 +12,40 @@ struct RegistryState {
     private(set) var referrers: [SubjectVersion: Set<SubjectVersion>] = [:]
     private(set) var configs: [String?: ExactJSON] = [:]
     private(set) var modes: [String?: String] = [:]
-    /// Of all that were ever seen.
-    private(set) var highestID: Int32 = 0
-    /// See ``IDSkip``.
-    private(set) var skippedFor = LogLosses()
+    /// Those with a CONTEXT record.
+    private(set) var declaredContexts: Set<String> = []
+    /// By context.
+    private(set) var subjectCounts: [String: Int] = [:]
+    /// Of each subject whose config has one, the subject that requests go to.
+    private(set) var aliases: [String: String] = [:]
+    private(set) var highestIDs = HighestIDs()
     private(set) var versionCount = 0
-    /// Records that are malformed, or of another context.
-    private(set) var skippedRecords = 0
-    /// Records that gave an id a second text.
-    private(set) var conflicts = 0
+    private(set) var problems = RegistryProblems()
+    /// Ids that the log gives more than one schema.
+    private(set) var conflicts: Set<ContextID> = []
+    /// What a version held under the same id until a record gave it another schema.
+    private(set) var displaced: [SubjectVersion: StoredVersion] = [:]
+    /// Counts the records that were applied.
+    private(set) var revision = 0
     /// Versions that have changed, until the index takes them.
     var touched: [SubjectVersion] = []
-    private var recordedHighestID: Int32 = 0
+    private var sequence = RecordSequence()
     private var versionBytes = 0
     /// The spellings of a key that have a record, where not only ours does.
     private var spellings: [RegistryKey: Set<[UInt8]>] = [:]
 
-    var byteCount: Int { versionBytes + 1_024 * (configs.count + modes.count + spellings.count) }
+    var byteCount: Int {
+        let entries = configs.count + modes.count + spellings.count + declaredContexts.count
+        return displaced.values.reduce(versionBytes + 1_024 * entries) { $0 + $1.byteCount }
+            + 256 * highestIDs.contextCount
+    }
+
+    /// In order, which begins with the default context.
+    var contexts: [String] {
+        declaredContexts.union(subjectCounts.keys).union([QualifiedSubject.defaultContext]).sorted()
+    }
 
     subscript(place: SubjectVersion) -> StoredVersion? { subjects[place.subject]?[place.version] }
-
-    /// Of all that the context has ever given out.
-    func highestID(in context: String) -> Int32 { highestID }
 
     /// Oldest first.
     func versions(of subject: String, withDeleted: Bool = false) -> [StoredVersion] {
@@ -55,49 +67,98 @@ struct RegistryState {
 
     // MARK: Replay
 
-    mutating func apply(_ record: RegistryRecord) {
-        guard let key = RegistryKey(record.key) else { return skippedRecords += 1 }
+    mutating func apply(_ record: RegistryRecord, at offset: Int64, timestamp: Int64? = nil) {
+        guard let json = ExactJSON.document(record.key), let key = RegistryKey(json) else {
+            guard record.value != nil else { return problems.forget(record.key) }
+            return problems.skip(record.key, .other, id: nil, .malformed(offset: offset))
+        }
         guard key != .other else { return }
+        revision += 1
         guard let bytes = record.value else { return applyTombstone(key, spelled: record.key) }
-        guard let value = ExactJSON.document(bytes) else { return skippedRecords += 1 }
+        let value = ExactJSON.document(bytes)
+        let id = value?["id"]?.int32Value
+        // Also of a record that is skipped: its id may be in some topic's records.
+        if case .schema(let place) = key { highestIDs.note(id ?? 0, in: place.context) }
+        let expected = json["seq"]?.integerValue
+        switch sequence.verdict(on: expected, at: offset) {
+        case .counts: break
+        case .lost:
+            // It is deleted with its key, since it looks valid once compaction removes the winner.
+            if key.hasState { noteSpelling(record.key, of: key) }
+            return
+        case .unknown:
+            return problems.skip(record.key, key, id: id, .misplaced(offset: offset))
+        }
+        if case .association = key { return problems.skip(record.key, key, id: nil, .association) }
+        guard let value, value.members != nil,
+            apply(key, value, of: record, sequence: expected, timestamp: timestamp)
+        else { return problems.skip(record.key, key, id: id, .malformed(offset: offset)) }
+        problems.forget(key)
+    }
+
+    /// False if the value is malformed.
+    private mutating func apply(
+        _ key: RegistryKey,
+        _ value: ExactJSON,
+        of record: RegistryRecord,
+        sequence: Int64?,
+        timestamp: Int64?
+    ) -> Bool {
         switch key {
         case .schema(let place):
-            // Also of a record that is skipped: its id may be in some topic's records.
-            highestID = max(highestID, value["id"]?.int32Value ?? 0)
-            guard !place.subject.isInOtherContext,
-                let version = StoredVersion(place, value, recordBytes: bytes.count)
-            else { return skippedRecords += 1 }
+            guard var version = StoredVersion(place, value, recordBytes: record.value?.count ?? 0)
+            else { return false }
+            (version.sequence, version.timestamp) = (sequence, timestamp)
             noteSpelling(record.key, of: key)
             insert(version)
         case .config(let subject):
             noteSpelling(record.key, of: key)
-            configs[subject] = value
+            setConfig(value, of: subject)
         case .mode(let subject):
-            guard let mode = value["mode"]?.stringValue else { return skippedRecords += 1 }
+            guard let mode = value["mode"]?.stringValue else { return false }
             noteSpelling(record.key, of: key)
             modes[subject] = mode
+        case .context(let name):
+            noteSpelling(record.key, of: key)
+            declaredContexts.insert(name)
         case .deleteSubject(let subject):
-            guard let last = value["version"]?.int32Value else { return skippedRecords += 1 }
+            // Redpanda deletes all versions, and names none.
+            guard let last = sequence == nil ? value["version"]?.int32Value : .max else {
+                return false
+            }
             for version in versions(of: subject) where version.place.version <= last {
                 subjects[subject]?[version.place.version]?.isDeleted = true
                 touched.append(version.place)
             }
         case .clearSubject(let subject):
-            for name in subject.map({ [$0] }) ?? subjects.keys.sorted() {
+            for name in subjects(within: subject) {
                 for version in versions(of: name, withDeleted: true) where version.isDeleted {
                     remove(version.place)
                 }
             }
-        case .highestID:
-            recordedHighestID = value["id"]?.int32Value ?? 0
-            highestID = max(highestID, recordedHighestID)
-            skippedFor = LogLosses(
-                incarnation: value["incarnation"]?.integerValue.flatMap { UInt32(exactly: $0) }
-                    ?? 0,
-                events: value["events"]?.arrayValue?.compactMap(\.stringValue) ?? []
-            )
-        case .other: break
+        case .highestID(let context): highestIDs.apply(value, of: context)
+        case .association, .other: break
         }
+        return true
+    }
+
+    /// The subject itself, those of a context, or all.
+    private func subjects(within scope: String?) -> [String] {
+        guard let scope = scope.map({ QualifiedSubject($0) }),
+            scope.context != QualifiedSubject.globalContext
+        else { return subjects.keys.sorted() }
+        guard scope.name.isEmpty else { return [scope.text] }
+        return subjects.keys.filter { QualifiedSubject($0).context == scope.context }.sorted()
+    }
+
+    private mutating func setConfig(_ config: ExactJSON?, of subject: String?) {
+        configs[subject] = config
+        problems.check(config: config, of: subject)
+        guard let subject, case let own = QualifiedSubject(subject), !own.name.isEmpty else {
+            return
+        }
+        let target = config?["alias"]?.stringValue.map { QualifiedSubject($0, in: own.context) }
+        aliases[subject] = target.flatMap { $0.name.isEmpty ? nil : $0.text }
     }
 
     func exists(_ key: RegistryKey) -> Bool {
@@ -105,6 +166,7 @@ struct RegistryState {
         case .schema(let place): self[place] != nil
         case .config(let subject): configs[subject] != nil
         case .mode(let subject): modes[subject] != nil
+        case .context(let name): declaredContexts.contains(name)
         default: false
         }
     }
@@ -117,12 +179,15 @@ struct RegistryState {
     }
 
     private mutating func applyTombstone(_ key: RegistryKey, spelled bytes: [UInt8]) {
+        problems.forget(bytes)
+        guard key.hasState else { return }
         noteSpelling(bytes, of: key)
         spellings[key]?.remove(bytes)
         if spellings[key]?.isEmpty == true { spellings[key] = nil }
         switch key {
         case .schema(let place): remove(place)
-        case .config(let subject): configs[subject] = nil
+        case .config(let subject): setConfig(nil, of: subject)
+        case .context(let name): declaredContexts.remove(name)
         case .mode(let subject): modes[subject] = nil
         default: break
         }
@@ -130,13 +195,20 @@ struct RegistryState {
 
     private mutating func insert(_ version: StoredVersion) {
         let place = version.place
-        precondition(version.id <= highestID, "id \(version.id) is above the highest, \(highestID)")
-        if let other = holders[version.contextID]?.first.flatMap({ self[$0] }),
-            !other.content.text.utf8.elementsEqual(version.content.text.utf8)
-        {
-            conflicts += 1
-        }
+        precondition(
+            version.id <= highestIDs[place.context],
+            "id \(version.id) is above the highest, \(highestIDs[place.context])"
+        )
+        // Confluent keeps the first schema of an id, Karapace the last, and their records look alike.
+        let first = (displaced[place] ?? self[place]).flatMap { $0.id == version.id ? $0 : nil }
         remove(place)
+        if let first, version.sequence == nil, !areSame(first, version) { displaced[place] = first }
+        let other = holders[version.contextID]?.first.flatMap { self[$0] }
+        if displaced[place] != nil || other.map({ !areSame($0, version) }) == true {
+            conflicts.insert(version.contextID)
+        }
+        problems.check(version)
+        if subjects[place.subject] == nil { subjectCounts[place.context, default: 0] += 1 }
         subjects[place.subject, default: [:]][place.version] = version
         let index = holders[version.contextID]?.lastIndex { $0 < place }.map { $0 + 1 } ?? 0
         holders[version.contextID, default: []].insert(place, at: index)
@@ -151,12 +223,21 @@ struct RegistryState {
 
     private mutating func remove(_ place: SubjectVersion) {
         guard let old = subjects[place.subject]?.removeValue(forKey: place.version) else { return }
-        if subjects[place.subject]?.isEmpty == true { subjects[place.subject] = nil }
+        if subjects[place.subject]?.isEmpty == true {
+            subjects[place.subject] = nil
+            subjectCounts[place.context]? -= 1
+            if subjectCounts[place.context] == 0 { subjectCounts[place.context] = nil }
+        }
+        displaced[place] = nil
+        problems.forgetVersion(place)
         guard let holder = holders[old.contextID]?.firstIndex(of: place),
             let index = ids[old.guid]?.lastIndex(of: old.contextID)
         else { preconditionFailure("\(place) is not indexed by id \(old.id) and GUID \(old.guid)") }
         holders[old.contextID]?.remove(at: holder)
         if holders[old.contextID]?.isEmpty == true { holders[old.contextID] = nil }
+        if conflicts.contains(old.contextID), agree(holders[old.contextID] ?? []) {
+            conflicts.remove(old.contextID)
+        }
         ids[old.guid]?.remove(at: index)
         if ids[old.guid]?.isEmpty == true { ids[old.guid] = nil }
         for reference in old.content.references {
@@ -181,25 +262,22 @@ struct RegistryState {
             .map { RegistryRecord(key: $0, value: nil) }
     }
 
-    var highestIDRecord: RegistryRecord {
-        Self.record(highestID: highestID, skippedFor: skippedFor)
-    }
-
-    static func record(highestID: Int32, skippedFor losses: LogLosses) -> RegistryRecord {
-        var members: Members = [("id", .integer(highestID))]
-        if losses.incarnation != 0 { members.append(("incarnation", .integer(losses.incarnation))) }
-        if !losses.events.isEmpty {
-            members.append(("events", .array(losses.events.map { .string($0) })))
-        }
-        return RegistryRecord(.highestID, members)
-    }
-
     /// What another registry's deletions have left to do.
     var repairs: [RegistryRecord] {
         let left = spellings.keys.filter { !exists($0) }.flatMap(tombstones)
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        let isAtRisk =
-            highestID > recordedHighestID && holders[ContextID(context: ".", id: highestID)] == nil
-        return (isAtRisk ? [highestIDRecord] : []) + left.prefix(1_000)
+        let atRisk = highestIDs.unrecorded.filter { holders[$0] == nil }.sorted()
+        // The ids come first: the tombstones may remove the last record that has one.
+        return Array((atRisk.map { highestIDs.record(of: $0.context) } + left).prefix(1_000))
+    }
+}
+
+extension RegistryKey {
+    /// Whether it names something that exists until a tombstone removes it.
+    fileprivate var hasState: Bool {
+        switch self {
+        case .schema, .config, .mode, .context: true
+        case .deleteSubject, .clearSubject, .highestID, .association, .other: false
+        }
     }
 }

@@ -79,7 +79,8 @@ struct SchemaDeletion {
     }
 
     private func tombstones(of versions: [StoredVersion]) -> [RegistryRecord] {
-        [state.highestIDRecord] + versions.flatMap { state.tombstones(of: .schema($0.place)) }
+        versions.prefix(1).map { state.highestIDs.record(of: $0.place.context) }
+            + versions.flatMap { state.tombstones(of: .schema($0.place)) }
     }
 
     private func forgetSettings(of subject: String) -> [RegistryRecord] {

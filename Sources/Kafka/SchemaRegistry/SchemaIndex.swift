@@ -1,23 +1,6 @@
 import Schemas
 import Synchronization
 
-/// A schema that records of a topic may name.
-package struct SchemaAdmission: Sendable, Hashable {
-    /// How the subject that has the schema is named.
-    package enum Subject: Sendable {
-        case topicKey, topicValue, record, topicRecord
-    }
-
-    package let subject: Subject
-    /// Empty for a subject that is named after the record alone.
-    package let topic: String
-    package let identifier: SchemaIdentifier
-
-    package init(_ subject: Subject, topic: String, _ identifier: SchemaIdentifier) {
-        (self.subject, self.topic, self.identifier) = (subject, topic, identifier)
-    }
-}
-
 /// Finds stored schemas by their parsed form.
 ///
 /// It parses nothing itself: a version is pending until a job has summarized it.
@@ -146,7 +129,7 @@ final class SchemaIndex {
     }
 
     private func admit(_ version: StoredVersion, recordName: String?) {
-        let admissions = Self.admissions(of: version, recordName: recordName)
+        let admissions = version.admissions(recordName: recordName)
         let old = exchange(&entries[version.place, default: Entry()].admissions, with: admissions)
         guard old != admissions else { return }
         admissionChanges += old.map { ($0, -1) } + admissions.map { ($0, 1) }
@@ -213,24 +196,6 @@ final class SchemaIndex {
                 }
                 source.summary.withLock { $0 = summary }
             }
-        }
-    }
-
-    private static func admissions(
-        of version: StoredVersion,
-        recordName: String?
-    ) -> [SchemaAdmission] {
-        guard !version.isDeleted else { return [] }
-        let subject = version.place.subject
-        let topics: [(SchemaAdmission.Subject, String?)] = [
-            (.topicKey, subject.removing(suffix: "-key")),
-            (.topicValue, subject.removing(suffix: "-value")),
-            (.record, subject == recordName ? "" : nil),
-            (.topicRecord, recordName.flatMap { subject.removing(suffix: "-" + $0) }),
-        ]
-        return topics.flatMap { kind, topic -> [SchemaAdmission] in
-            guard let topic else { return [] }
-            return [.id(version.id), .guid(version.guid)].map { .init(kind, topic: topic, $0) }
         }
     }
 }

@@ -9,6 +9,10 @@ struct StoredVersion {
     let guid: SchemaGUID
     let content: SchemaContent
     var isDeleted = false
+    /// Of its record, in milliseconds.
+    var timestamp: Int64?
+    /// The `seq` of a record that Redpanda wrote.
+    var sequence: Int64?
     /// Members of its record that mean nothing here, kept for when it is written again.
     private var others: Members = []
     /// What it takes in memory, with its entries in the indexes.
@@ -46,6 +50,12 @@ struct StoredVersion {
             ("subject", .string(place.subject)), ("version", .integer(place.version)),
             ("id", .integer(id)), ("guid", .string(guid.description)),
         ] + content.members
+    }
+
+    /// As a read returns them.
+    var shownMembers: Members {
+        members + (timestamp.map { [("ts", .integer($0))] } ?? [])
+            + (isDeleted ? [("deleted", .bool(true))] : [])
     }
 
     var record: RegistryRecord {

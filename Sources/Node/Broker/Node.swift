@@ -135,6 +135,7 @@ package final class Node: Sendable {
         await links.start(calls: boot.calls, gate: entry.gate)
         registry = RegistryService(
             settings: broker,
+            clusterID: control.cache.clusterID,
             configuredNodes: boot.settings.cluster?.nodes.count ?? 1,
             shards: partitions.shards,
             metadata: control.metadata,

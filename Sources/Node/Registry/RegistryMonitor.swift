@@ -60,11 +60,11 @@ final class RegistryMonitor: Sendable {
             .warning,
             statistics.bytes > memoryBytes / 10 * 9 ? full : nil
         )
-        let (skipped, conflicts) = (statistics.skippedRecords, statistics.conflicts)
+        let (count, named) = statistics.problems
+        let list = (named + (count > named.count ? ["and \(count - named.count) more"] : []))
         let odd =
-            "_schemas has \(skipped) records that are malformed or of another context, and "
-            + "\(conflicts) that give an id a second text; check them with chronik consume"
-        report("schema_registry_records", .warning, skipped + conflicts > 0 ? odd : nil)
+            "the schema registry cannot serve all of _schemas: " + list.joined(separator: "; ")
+        report("schema_registry_records", .warning, count > 0 ? odd : nil)
     }
 
     private func report(_ kind: String, _ severity: NodeCondition.Severity, _ message: String?) {

@@ -52,7 +52,11 @@ final class RegistryReplica: @unchecked Sendable {
             // After an error the same range is read again.
             guard batch.nextOffset.rawValue > offset else { continue }
             for record in records where record.offset.rawValue >= offset {
-                core.apply(RegistryRecord(key: record.key?.array ?? [], value: record.value?.array))
+                core.apply(
+                    RegistryRecord(key: record.key?.array ?? [], value: record.value?.array),
+                    at: record.offset.rawValue,
+                    timestamp: record.timestamp < 0 ? nil : record.timestamp
+                )
             }
             position?.offset = batch.nextOffset.rawValue
             position?.epoch = batch.partitionLeaderEpoch.rawValue

@@ -1,4 +1,5 @@
 import Admin
+import Arguments
 import Bytes
 import ClusterMetadata
 import ControlPlane
@@ -53,12 +54,14 @@ package actor RegistryService: LoopActor {
     private let workers: SchemaWorkers
     private let monitor: RegistryMonitor
     private let audit: AuditLog
+    private let clusterID: String
     /// This node's changes, of which the first is being made.
     private var writers: [Signal] = []
     private var isStopped = false
 
     package init(
         settings: BrokerSettings,
+        clusterID: String,
         configuredNodes: Int,
         shards: [PartitionShard],
         metadata: MetadataService,
@@ -69,7 +72,7 @@ package actor RegistryService: LoopActor {
     ) {
         let memoryBytes = (settings.stateBytes ?? settings.memoryBytes) / 4
         loop = metadata.loop
-        self.audit = audit
+        (self.audit, self.clusterID) = (audit, clusterID)
         owner = SchemasTopicOwner(
             metadata: metadata,
             adopts: settings.schemaRegistryURL != nil,
@@ -160,14 +163,19 @@ package actor RegistryService: LoopActor {
     /// A registered schema, to decode records with.
     package func schema(
         _ identifier: SchemaIdentifier,
+        subject: String? = nil,
         as caller: RegistryCaller
     ) async throws(RegistryError) -> ResolvedSchema {
+        var isCurrent = false
         func find() -> @Sendable (RegistryReplica) throws -> ResolvedSchema {
             let access = access(of: caller)
-            return { try $0.core.schema(identifier, access) }
+            return { [isCurrent] in
+                try $0.core.schema(identifier, subject: subject, isCurrent: isCurrent, access)
+            }
         }
         if let known = try? await complete(newWork(), prepare: find) { return known }
         if let problem = await follower.catchUp() { throw problem }
+        isCurrent = true
         do {
             return try await complete(newWork(), prepare: find)
         } catch {
@@ -271,7 +279,9 @@ package actor RegistryService: LoopActor {
         _ caller: RegistryCaller
     ) async throws(RegistryError) -> ExactJSON {
         var work = newWork()
-        if request.asksForID, let known = try? await decide(request, caller, work) {
+        if request.asksForID, let known = try? await decide(request, caller, work),
+            !known.decision.needsCurrentState
+        {
             return known.decision.response
         }
         try request.checkRoute()
@@ -406,15 +416,17 @@ extension RegistryService: RegistryBackend {
         from client: ClientIdentity,
         holdsToken: Bool
     ) async -> @Sendable () -> AdminResponse {
-        let asked = RegistryRequest(
+        var asked = RegistryRequest(
             request.method,
             request.segments,
-            query: Dictionary(request.query.map { ($0.name, $0.value) }) { first, _ in first },
+            parameters: request.query.map { ($0.name, $0.value) },
             body: request.body
         )
+        asked.server = (clusterID, Program.release)
         do {
             let caller = RegistryCaller(identity: client, holdsToken: holdsToken)
             let json = try await respond(to: asked, as: caller)
+            if asked.hasEmptyResponse { return { RegistryRoutes.response(204, json: "") } }
             let text = asked.asksForText ? json.stringValue : nil
             return { RegistryRoutes.response(200, json: text ?? json.text) }
         } catch {

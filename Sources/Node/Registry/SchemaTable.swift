@@ -15,12 +15,19 @@ package final class SchemaTable: SchemaValidating {
     private struct Part {
         let subject: SchemaAdmission.Subject
         let topic: String
+        let context: String
         /// The last that was found.
         ///
         /// Most batches have one schema, and so take the lock once.
         var known: SchemaIdentifier?
 
-        init?(_ strategy: SubjectNameStrategy?, own: SchemaAdmission.Subject, topic: String) {
+        init?(
+            _ strategy: SubjectNameStrategy?,
+            own: SchemaAdmission.Subject,
+            topic: String,
+            context: String
+        ) {
+            self.context = context
             switch strategy {
             case nil: return nil
             case .topic: (subject, self.topic) = (own, topic)
@@ -68,8 +75,13 @@ package final class SchemaTable: SchemaValidating {
         count: Int32,
         topic: String
     ) -> InvalidBatch? {
-        var key = Part(validation.key, own: .topicKey, topic: topic)
-        var value = Part(validation.value, own: .topicValue, topic: topic)
+        var key = Part(validation.key, own: .topicKey, topic: topic, context: validation.context)
+        var value = Part(
+            validation.value,
+            own: .topicValue,
+            topic: topic,
+            context: validation.context
+        )
         var walker = RecordWalker(records)
         var (rejected, first) = ([RejectedRecord](), "")
         for index in 0..<max(0, count) where rejected.count < RejectedRecord.limit {
@@ -91,7 +103,8 @@ package final class SchemaTable: SchemaValidating {
                 first = Self.describe(
                     range.flatMap { SchemaIdentifier(prefixOf: records[$0]) },
                     in: keyPasses ? "value" : "key",
-                    of: index
+                    of: index,
+                    context: validation.context
                 )
             }
             rejected.append(RejectedRecord(index: index, reason: nil))
@@ -117,11 +130,14 @@ package final class SchemaTable: SchemaValidating {
         } else {
             identifier = SchemaIdentifier(prefixOf: records[range])
         }
-        guard let identifier, let (subject, topic) = part.map({ ($0.subject, $0.topic) }) else {
-            return false
-        }
-        if identifier == part?.known { return true }
-        let admission = SchemaAdmission(subject, topic: topic, identifier)
+        guard let identifier, let own = part else { return false }
+        if identifier == own.known { return true }
+        let admission = SchemaAdmission(
+            own.subject,
+            topic: own.topic,
+            context: own.context,
+            identifier
+        )
         guard counts.withLock({ $0[admission] != nil }) else { return false }
         part?.known = identifier
         return true
@@ -130,11 +146,13 @@ package final class SchemaTable: SchemaValidating {
     private static func describe(
         _ named: SchemaIdentifier?,
         in part: String,
-        of index: Int32
+        of index: Int32,
+        context: String
     )
         -> String
     {
-        let unregistered = "which is not registered under the topic's subject"
+        let place = context == QualifiedSubject.defaultContext ? "" : " in the context \(context)"
+        let unregistered = "which is not registered under the topic's subject" + place
         let problem =
             switch named {
             case nil: "names no schema"

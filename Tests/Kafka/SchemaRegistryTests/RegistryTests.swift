@@ -12,7 +12,7 @@ import Testing
         #expect(error.text == #"{"error_code":404,"message":"HTTP 404 Not Found"}"#)
         #expect(registry.code("PUT /subjects") == 405)
         #expect(registry.code("GET /subjects/a/versions/0") == 42202)
-        #expect(registry.code("GET /subjects/:.other:a/versions") == 42208)
+        #expect(registry.code("GET /subjects/:.other:/versions") == 42208)
         #expect(registry.code("POST /subjects/a/versions", "[") == 400)
         #expect(registry.code("POST /subjects/a/versions", body("{")) == 42201)
     }
@@ -222,7 +222,8 @@ import Testing
             record(#"{"keytype":"CONTEXT","magic":0}"#, "{}"), record("noise", "noise"),
         ])
         #expect(registry.core.statistics.skippedRecords == 2)
-        #expect(registry.register("b", avro()) == 10)
+        #expect(registry.register("b", avro()) == 5)
+        #expect(registry.register(":.other:b", avro()) == 10)
         registry.ask("DELETE /subjects/a/versions/1")
         let rewritten = String(decoding: try #require(registry.log.last?.value), as: UTF8.self)
         #expect(rewritten.hasSuffix(#""schema":"{ }","ts":1.50,"deleted":true}"#))

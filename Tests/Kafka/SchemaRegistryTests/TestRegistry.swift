@@ -5,9 +5,11 @@ import Schemas
 /// A registry whose log is an array.
 final class TestRegistry {
     private(set) var log: [RegistryRecord] = []
+    private var offsets: [Int64] = []
     let core: RegistryCore
     var access = RegistryAccess { _ in true }
     var isMirrored = false
+    var allowsLevel4 = true
     var losses = LogLosses()
 
     init(_ records: [RegistryRecord] = [], memoryBytes: Int = 1 << 30) {
@@ -16,16 +18,25 @@ final class TestRegistry {
     }
 
     func append(_ records: [RegistryRecord]) {
-        log += records
-        for record in records { core.apply(record) }
+        for record in records { append(record, at: (offsets.last ?? -1) + 1) }
+    }
+
+    func append(_ record: RegistryRecord, at offset: Int64) {
+        log.append(record)
+        offsets.append(offset)
+        core.apply(record, at: offset)
         while let job = core.nextIndexJob() { job.run() }
     }
 
     /// What a node reads once compaction has removed all that it may.
     var compacted: TestRegistry {
         var seen: Set<[UInt8]> = []
-        let last = log.reversed().filter { seen.insert($0.key).inserted }
-        return TestRegistry(last.reversed().filter { $0.value != nil })
+        let last = zip(log, offsets).reversed().filter { seen.insert($0.0.key).inserted }
+        let node = TestRegistry()
+        for (record, offset) in last.reversed() where record.value != nil {
+            node.append(record, at: offset)
+        }
+        return node
     }
 
     func decide(_ line: String, _ body: String = "") throws(RegistryError) -> RegistryDecision {
@@ -34,11 +45,17 @@ final class TestRegistry {
         let request = RegistryRequest(
             words[0],
             words[1].split(separator: "/").map(String.init),
-            query: Dictionary(uniqueKeysWithValues: query.map { ($0[0], $0[1]) }),
+            parameters: query.map { ($0[0], $0.count > 1 ? $0[1] : "") },
             body: Array(body.utf8)
         )
         return try core.complete {
-            try core.decide(request, access, isMirrored: isMirrored, losses: losses)
+            try core.decide(
+                request,
+                access,
+                isMirrored: isMirrored,
+                allowsLevel4: allowsLevel4,
+                losses: losses
+            )
         }
     }
 

@@ -1,0 +1,110 @@
+import JSONParsing
+
+/// Decides which subject a request goes to, and which contexts exist.
+struct RegistryContexts {
+    static let maxContexts = 1_000
+
+    let settings: RegistrySettings
+    let access: RegistryAccess
+
+    private var state: RegistryState { settings.state }
+    private var request: RegistryRequest { settings.request }
+
+    /// Follows an alias, and authorizes the request for the name and for what it stands for.
+    func resolve(_ asked: RegistryRoute) throws(RegistryError) -> RegistryRoute {
+        try admit(asked)
+        guard let name = asked.subject else { return asked }
+        var route = asked
+        if let target = state.aliases[name] {
+            route = asked.redirected(to: target)
+            try admit(route)
+        }
+        switch route {
+        case .version, .lookUp:
+            // Clients that know no context follow references this way.
+            guard let name = route.subject, !request.namesContext,
+                !QualifiedSubject.namesContext(name)
+            else { return route }
+            let lookup = SchemaLookup(state: state, access: access)
+            route = route.redirected(to: try lookup.subject(named: name))
+            try admit(route)
+        case .register(let subject) where subject != name: _ = try RegistryRoute.subject(subject)
+        default: break
+        }
+        return route
+    }
+
+    private func admit(_ route: RegistryRoute) throws(RegistryError) {
+        try route.authorize(access)
+        guard let name = route.subject else { return }
+        // Strings are equal in all their Unicode forms, but ACLs and compaction compare bytes.
+        let context = QualifiedSubject(name).context
+        let (counts, declared) = (state.subjectCounts, state.declaredContexts)
+        let spellings = [
+            (name, state.subjects.index(forKey: name).map { state.subjects.keys[$0] }),
+            (name, state.configs.index(forKey: name).flatMap { state.configs.keys[$0] }),
+            (name, state.modes.index(forKey: name).flatMap { state.modes.keys[$0] }),
+            (context, counts.index(forKey: context).map { counts.keys[$0] }),
+            (context, declared.firstIndex(of: context).map { declared[$0] }),
+        ]
+        guard spellings.allSatisfy({ $1?.utf8.elementsEqual($0.utf8) ?? true }) else {
+            throw RegistryError(.invalidSubject, "The subject exists in another Unicode form.")
+        }
+    }
+
+    /// The default context, and those with a subject that the caller may describe.
+    func list() -> ExactJSON {
+        let prefix = request.query["contextPrefix"] ?? ""
+        var names = state.contexts.filter { $0.utf8.starts(with: prefix.utf8) }
+        if !access.sees(nil) {
+            let subjects = state.subjects.keys.lazy.filter(QualifiedSubject.namesContext)
+            let seen = Set(subjects.filter { access.sees($0) }.map { QualifiedSubject($0).context })
+            names.removeAll { $0 != QualifiedSubject.defaultContext && !seen.contains($0) }
+        }
+        return .array(request.page(of: names).map { .string($0) })
+    }
+
+    /// Its highest id stays, so a context of the same name continues from there.
+    func delete(_ context: String) throws(RegistryError) -> RegistryDecision {
+        let scope = QualifiedSubject(context: context, name: "")
+        guard state.subjectCounts[context] == nil else {
+            throw RegistryError(
+                .contextNotEmpty,
+                "The context '\(context)' is not empty; delete its subjects permanently first."
+            )
+        }
+        guard state.exists(.context(context)) else { return RegistryDecision(response: .null) }
+        try settings.requireWritable(scope.isInDefaultContext ? nil : scope.text)
+        return RegistryDecision(
+            response: .null,
+            records: state.tombstones(of: .context(context)),
+            subject: scope.fullText
+        )
+    }
+
+    /// Adds the record that creates the context of a new schema.
+    func opening(_ decision: RegistryDecision) throws(RegistryError) -> RegistryDecision {
+        guard !decision.records.isEmpty, let subject = decision.subject,
+            case let context = QualifiedSubject(subject).context,
+            context != QualifiedSubject.defaultContext
+        else { return decision }
+        // Release 0.3.0 would answer for the context's ids with the schemas of the default context.
+        try settings.requireLevel4(for: "A context")
+        let addsSchema = decision.records.contains {
+            if case .schema? = RegistryKey($0.key) { $0.value != nil } else { false }
+        }
+        guard addsSchema, !state.exists(.context(context)) else { return decision }
+        guard state.subjectCounts[context] != nil || state.contexts.count < Self.maxContexts else {
+            throw RegistryError(
+                .notPermitted,
+                "The registry has at most \(Self.maxContexts) contexts; delete one."
+            )
+        }
+        var opening = decision
+        let members: Members = [
+            ("tenant", .string(RegistryKey.tenant)), ("context", .string(context)),
+        ]
+        opening.records.insert(RegistryRecord(.context(context), members), at: 0)
+        return opening
+    }
+}

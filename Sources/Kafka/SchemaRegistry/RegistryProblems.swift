@@ -1,0 +1,103 @@
+import JSONParsing
+
+/// What the log holds that cannot be served in full, for the node's health.
+struct RegistryProblems {
+    enum Reason {
+        case malformed(offset: Int64)
+        /// See ``RecordSequence/Verdict/unknown``.
+        case misplaced(offset: Int64)
+        case association
+
+        fileprivate var text: String {
+            switch self {
+            case .malformed(let offset): "the record at offset \(offset) is malformed"
+            case .misplaced(let offset):
+                "the record at offset \(offset) is ignored, since its seq is another offset"
+            case .association: "its association with a topic is not served"
+            }
+        }
+    }
+
+    private static let maxSkipped = 10_000
+    private static let maxKeyBytes = 1_024
+    private static let maxNamed = 10
+
+    /// Of all that were ever skipped.
+    private(set) var skippedCount = 0
+    /// The last record of each key that was skipped, until one of that key counts.
+    private var skipped: [RegistryKey: [[UInt8]: String]] = [:]
+    private var keys: [[UInt8]: RegistryKey] = [:]
+    private var flawed: [SubjectVersion: String] = [:]
+    private var flawedConfigs: [String?: String] = [:]
+
+    mutating func skip(_ bytes: [UInt8], _ key: RegistryKey, id: Int32?, _ reason: Reason) {
+        skippedCount += 1
+        guard keys.count < Self.maxSkipped else { return }
+        let (spelling, key) = (Self.spelling(bytes), bytes.count > Self.maxKeyBytes ? .other : key)
+        forget(spelling)
+        let name =
+            if case .schema(let place) = key {
+                Self.name(place, id: id)
+            } else {
+                key.subject.map(Self.name) ?? "no subject"
+            }
+        keys[spelling] = key
+        skipped[key, default: [:]][spelling] = "\(name): \(reason.text)"
+    }
+
+    mutating func forget(_ bytes: [UInt8]) {
+        guard !keys.isEmpty, case let spelling = Self.spelling(bytes),
+            let key = keys.removeValue(forKey: spelling)
+        else { return }
+        skipped[key]?[spelling] = nil
+        if skipped[key]?.isEmpty == true { skipped[key] = nil }
+    }
+
+    mutating func forget(_ key: RegistryKey) {
+        for spelling in (skipped.removeValue(forKey: key) ?? [:]).keys { keys[spelling] = nil }
+    }
+
+    mutating func check(_ version: StoredVersion) {
+        flawed[version.place] = version.content.annotationProblem
+    }
+
+    mutating func check(config: ExactJSON?, of subject: String?) {
+        flawedConfigs[subject] = config.flatMap(RegistryConfig.problem).map {
+            "the config of \(subject.map(Self.name) ?? "the registry"): \(Self.printable($0, 200))"
+        }
+    }
+
+    mutating func forgetVersion(_ place: SubjectVersion) { flawed[place] = nil }
+
+    /// How many there are, and the first few; `unparsed` has the reason of each version that does not parse.
+    func summary(
+        of state: RegistryState,
+        unparsed: [SubjectVersion: String]
+    ) -> (count: Int, named: [String]) {
+        var versions = flawed.merging(unparsed) { $1 }
+        for place in state.conflicts.flatMap({ state.holders[$0] ?? [] }) {
+            versions[place] = "the log gives its id more than one schema"
+        }
+        let named = versions.keys.sorted().prefix(Self.maxNamed).map {
+            "\(Self.name($0, id: state[$0]?.id)): \(Self.printable(versions[$0] ?? "", 200))"
+        }
+        let records = (skipped.values.flatMap(\.values) + flawedConfigs.values).sorted()
+        return (versions.count + records.count, Array((named + records).prefix(Self.maxNamed)))
+    }
+
+    private static func spelling(_ bytes: [UInt8]) -> [UInt8] { Array(bytes.prefix(maxKeyBytes)) }
+
+    private static func name(_ subject: String) -> String { "subject '\(printable(subject, 255))'" }
+
+    private static func name(_ place: SubjectVersion, id: Int32?) -> String {
+        "\(name(place.subject)), version \(place.version)" + (id.map { ", id \($0)" } ?? "")
+    }
+
+    /// The text goes to terminals and logs.
+    private static func printable(_ text: String, _ length: Int) -> String {
+        let scalars = text.unicodeScalars.prefix(length)
+        return String(
+            scalars.map { $0.properties.generalCategory == .control ? " " : Character($0) }
+        )
+    }
+}

@@ -1,0 +1,164 @@
+import JSONParsing
+import Schemas
+import Security
+
+/// Finds the one schema that an id, a GUID or a subject without a context means.
+struct SchemaLookup {
+    struct Found {
+        let version: StoredVersion
+        /// All versions with that id or GUID.
+        let holders: [SubjectVersion]
+        /// False if records that this node has not read yet could change the result.
+        let isFinal: Bool
+    }
+
+    let state: RegistryState
+    let access: RegistryAccess
+
+    /// The subject in the only context that has it, if the default context does not.
+    func subject(named name: String) throws(RegistryError) -> String {
+        guard state.subjects[name] == nil else { return name }
+        let found = inOtherContexts(name).filter { state.subjects[$0] != nil }
+        guard found.count > 1 else { return found.first ?? name }
+        throw RegistryError(
+            .noSubject,
+            "Subject '\(name)' not found in the default context, but in \(found.count) others; "
+                + "name one, as in '\(found[0])'."
+        )
+    }
+
+    private func inOtherContexts(_ name: String) -> [String] {
+        state.subjectCounts.keys.filter { $0 != QualifiedSubject.defaultContext }.sorted()
+            .map { QualifiedSubject(context: $0, name: name).text }
+    }
+
+    /// A version that has the schema, deleted or not, and that the caller may describe.
+    func find(_ identifier: SchemaIdentifier, subject: String?) throws(RegistryError) -> Found {
+        switch identifier {
+        case .id(let id): return try find(id, subject: subject ?? "")
+        case .guid(let guid):
+            let ids = Set(state.ids[guid] ?? []).sorted()
+            let places = ids.flatMap { state.holders[$0] ?? [] }.filter { state[$0]?.guid == guid }
+            guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema not found") }
+            let version = try visible(among: places)
+            // A GUID is made from the text, so it says which of an id's schemas it means.
+            let isClear = ids.count == 1 && !state.conflicts.contains(ids[0])
+            guard
+                isClear
+                    || places.allSatisfy({ state[$0].map { state.areSame($0, version) } == true })
+            else {
+                throw Self.ambiguous("\(guid)", "ask by id and subject")
+            }
+            return Found(version: version, holders: places, isFinal: true)
+        }
+    }
+
+    private func find(_ id: Int32, subject written: String) throws(RegistryError) -> Found {
+        func holders(in context: String) -> [SubjectVersion] {
+            state.holders[ContextID(context: context, id: id)] ?? []
+        }
+        let asked = QualifiedSubject(written)
+        let subject = QualifiedSubject(state.aliases[asked.text] ?? asked.text)
+        var places = holders(in: subject.context).filter { $0.subject == subject.text }
+        let isFinal = subject.name.isEmpty || !places.isEmpty
+        if !isFinal, subject.isInDefaultContext, !QualifiedSubject.namesContext(written) {
+            // Deserializers that know no context send the topic's subject.
+            places = inOtherContexts(subject.name).flatMap { name in
+                holders(in: QualifiedSubject(name).context).filter { $0.subject == name }
+            }
+        }
+        if places.isEmpty, subject.name.isEmpty || subject.isInDefaultContext {
+            places = holders(in: subject.context)
+        }
+        guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema \(id) not found") }
+        let isOneID = places.allSatisfy { $0.context == places[0].context }
+        let isClear =
+            isOneID && !state.conflicts.contains(ContextID(context: places[0].context, id: id))
+        if !isClear, !state.agree(places) {
+            // Redpanda serves the schema of an id's last record.
+            let numbered = places.compactMap { place in state[place]?.sequence.map { ($0, place) } }
+            guard isOneID, numbered.count == places.count,
+                let last = numbered.max(by: { $0.0 < $1.0 })
+            else {
+                throw Self.ambiguous("\(id)", "name the subject and its context in 'subject'")
+            }
+            places = [last.1]
+        }
+        let version = try visible(
+            among: places,
+            orElse: isClear ? holders(in: places[0].context) : []
+        )
+        return Found(
+            version: version,
+            holders: holders(in: version.place.context),
+            isFinal: isFinal
+        )
+    }
+
+    private func visible(
+        among places: [SubjectVersion],
+        orElse others: [SubjectVersion] = []
+    ) throws(RegistryError) -> StoredVersion {
+        let seen = [places, others].lazy.joined().filter { access.sees($0.subject) }
+        // Of a subject's versions with one id, the one that is not deleted.
+        guard let place = seen.first(where: { state[$0]?.isDeleted == false }) ?? seen.first,
+            let version = state[place]
+        else {
+            throw .forbidden(
+                RegistryPermission(.describe, subject: places.first?.subject),
+                "This needs an ACL that allows describe on the topic of a subject with that schema."
+            )
+        }
+        return version
+    }
+
+    private static func ambiguous(_ name: String, _ remedy: String) -> RegistryError {
+        RegistryError(.invalidSchema, "The log has more than one schema \(name); \(remedy).")
+    }
+}
+
+extension RegistryState {
+    /// Whether these versions have one schema, and no record has given them another.
+    func agree(_ places: [SubjectVersion]) -> Bool {
+        guard let first = places.first.flatMap({ self[$0] }) else { return true }
+        return places.allSatisfy { place in
+            displaced[place] == nil && self[place].map { areSame($0, first) } == true
+        }
+    }
+
+    func areSame(_ a: StoredVersion, _ b: StoredVersion) -> Bool { areSame(a.content, b.content) }
+
+    /// Whether they decode alike, as far as that shows without parsing them as schemas.
+    private func areSame(_ a: SchemaContent, _ b: SchemaContent) -> Bool {
+        var (pending, compared) = ([(a, b)], Set<[SubjectVersion]>())
+        while let (a, b) = pending.popLast() {
+            guard a.type == b.type, a.references.count == b.references.count,
+                a.text.utf8.elementsEqual(b.text.utf8) || a.bareText == b.bareText
+            else { return false }
+            for (x, y) in zip(a.references, b.references) {
+                guard x.name == y.name else { return false }
+                guard x.target != y.target, compared.insert([x.target, y.target]).inserted else {
+                    continue
+                }
+                guard let first = self[x.target], let second = self[y.target] else { return false }
+                pending.append((first.content, second.content))
+            }
+        }
+        return true
+    }
+}
+
+extension SchemaContent {
+    /// Without the layout, which other registries change when they write a version again.
+    fileprivate var bareText: [UInt8] {
+        let bytes = Array(text.utf8)
+        if let json = try? ExactJSON(parsing: bytes, maxDepth: 200, maxValues: 200_000) {
+            return Array(json.sorted.text.utf8)
+        }
+        // A line's end may end a comment.
+        let lines = bytes.split(separator: UInt8(ascii: "\n"))
+        return Array(
+            lines.map { $0.drop { $0 <= 0x20 } }.filter { !$0.isEmpty }.joined(separator: [10])
+        )
+    }
+}
