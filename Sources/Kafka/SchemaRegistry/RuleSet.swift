@@ -4,7 +4,7 @@ import JSONParsing
 ///
 /// The registry runs none of them.
 struct RuleSet: SchemaAnnotation {
-    static let errorKind = RegistryError.Kind(rawValue: 42210) ?? .invalidSchema
+    static let errorKind = RegistryError.Kind.invalidRuleSet
 
     /// The raw value is the member that lists the rules; the order is that of a GUID's input.
     private enum Phase: String, CaseIterable {

@@ -74,6 +74,12 @@ struct SchemaContent {
         return HashFunction.sha256.hash(ByteSlice(type + listed + schema.canonicalForm))
     }
 
+    /// Those by which the index finds a stored version.
+    func fingerprints(of schema: Schema) -> [[UInt8]] {
+        let writtenOut = references.isEmpty ? nil : writtenOutFingerprint(of: schema)
+        return [fingerprint(of: schema), writtenOut].compactMap { $0 }
+    }
+
     /// Equal for Avro schemas that are equal once the types of their references are written out.
     func writtenOutFingerprint(of schema: Schema) -> [UInt8]? {
         guard schema.type == .avro, let form = try? schema.resolvedCanonicalForm() else {

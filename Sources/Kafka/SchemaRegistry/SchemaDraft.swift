@@ -72,7 +72,7 @@ struct SchemaDraft {
         guard json.given("rulesToMerge") ?? json.given("rulesToRemove") != nil else { return }
         guard content.ruleSet == nil else {
             throw RegistryError(
-                RuleSet.errorKind,
+                .invalidRuleSet,
                 "Give either ruleSet, or rulesToMerge and rulesToRemove."
             )
         }
@@ -128,7 +128,7 @@ struct SchemaDraft {
             let given = json.given("rulesToRemove") ?? .array([])
             removed = try JSONShape.set(given, at: "rulesToRemove")
         } catch {
-            throw RegistryError(RuleSet.errorKind, "\(error).")
+            throw RegistryError(.invalidRuleSet, "\(error).")
         }
         // Before they are checked, so that a malformed rule can be removed.
         let kept = previous?.content.ruleSet.map { RuleSet.removing(removed, from: $0) }

@@ -6,7 +6,7 @@ import Synchronization
 /// It parses nothing itself: a version is pending until a job has summarized it.
 final class SchemaIndex {
     private struct Entry {
-        var fingerprint: [UInt8]?
+        var fingerprints: [[UInt8]] = []
         var admissions: [SchemaAdmission] = []
     }
 
@@ -104,9 +104,10 @@ final class SchemaIndex {
         endPending(place)
         guard let old = entries.removeValue(forKey: place) else { return }
         admissionChanges += old.admissions.map { ($0, -1) }
-        guard let fingerprint = old.fingerprint else { return }
-        byFingerprint[fingerprint]?.remove(place)
-        if byFingerprint[fingerprint]?.isEmpty == true { byFingerprint[fingerprint] = nil }
+        for fingerprint in old.fingerprints {
+            byFingerprint[fingerprint]?.remove(place)
+            if byFingerprint[fingerprint]?.isEmpty == true { byFingerprint[fingerprint] = nil }
+        }
     }
 
     private func endPending(_ place: SubjectVersion) {
@@ -144,8 +145,8 @@ final class SchemaIndex {
         case nil: return source
         case .failure(let error): unparsed[place] = error.message
         case .success(let summary):
-            entries[place]?.fingerprint = summary.fingerprint
-            byFingerprint[summary.fingerprint, default: []].insert(place)
+            entries[place]?.fingerprints = summary.fingerprints
+            for key in summary.fingerprints { byFingerprint[key, default: []].insert(place) }
             admit(version, recordName: summary.recordName)
         }
         endPending(place)
@@ -190,7 +191,7 @@ final class SchemaIndex {
                 var parser = SchemaParser(cache: cache)
                 let summary = Result { () throws(RegistryError) in try parser.parse(source) }.map {
                     SchemaSource.Summary(
-                        fingerprint: source.content.fingerprint(of: $0),
+                        fingerprints: source.content.fingerprints(of: $0),
                         recordName: $0.recordName
                     )
                 }

@@ -200,14 +200,15 @@ struct SchemaRegistration {
                     + messages.joined(separator: "; ")
             )
         }
+        // An id to which an adopted log gives two schemas gets no further records.
         let same = try candidate.equalVersions(of: nil).filter {
-            $0.content.annotations == content.annotations
+            $0.content.annotations == content.annotations && !state.conflicts.contains($0.contextID)
         }
         if let same = same.min(by: { $0.id < $1.id }) {
             return (StoredVersion(place, id: same.id, guid: same.guid, same.content), [])
         }
         let (id, skipped) = try skip.newID(in: place.context, of: state)
-        return (version(place, id: id, content), skipped)
+        return (newVersion(place, id: id, content), skipped)
     }
 
     private func imported(
@@ -226,14 +227,15 @@ struct SchemaRegistration {
         }
         let content = candidate.content
         guard state.holders[ContextID(context: place.context, id: id)] != nil else {
-            guard let guid else { return version(place, id: id, content) }
-            guard holders(of: guid).allSatisfy({ isSame($0.content, content) }) else {
+            guard let guid else { return newVersion(place, id: id, content) }
+            let version = StoredVersion(place, id: id, guid: guid, content)
+            guard holders(of: guid).allSatisfy({ isSame($0, version) }) else {
                 throw RegistryError(
                     .notPermitted,
                     "The GUID \(guid) names another schema; import without 'guid'."
                 )
             }
-            return StoredVersion(place, id: id, guid: guid, content)
+            return version
         }
         let same = try candidate.equalVersions(of: nil).first {
             $0.id == id && $0.content.annotations == content.annotations
@@ -259,31 +261,30 @@ struct SchemaRegistration {
     ///
     /// One text may be two schemas, by its type or by what its references are in a context, and MD5
     /// has collisions.
-    private func version(
+    private func newVersion(
         _ place: SubjectVersion,
         id: Int32,
         _ content: SchemaContent
     ) -> StoredVersion {
-        var (guid, salt) = (content.guid(), [UInt8]())
-        while holders(of: guid).contains(where: {
-            $0.place.context == place.context || !isSame($0.content, content)
-        }) {
+        var salt: [UInt8] = []
+        while true {
+            let version = StoredVersion(place, id: id, guid: content.guid(salt: salt), content)
+            let isFree = holders(of: version.guid).allSatisfy {
+                $0.place.context != place.context && isSame($0, version)
+            }
+            if isFree { return version }
             salt += SchemaIdentifier.id(id).bytes
-            guid = content.guid(salt: salt)
         }
-        return StoredVersion(place, id: id, guid: guid, content)
     }
 
     /// One version for each id that has the GUID.
     private func holders(of guid: SchemaGUID) -> [StoredVersion] {
-        Set(state.ids[guid] ?? []).compactMap { state.holders[$0]?.first.flatMap { state[$0] } }
+        Set(state.ids[guid] ?? []).compactMap { id in
+            state.holders[id]?.lazy.compactMap { state[$0] }.first { $0.guid == guid }
+        }
     }
 
-    private func isSame(_ a: SchemaContent, _ b: SchemaContent) -> Bool {
-        a.type == b.type && a.annotations == b.annotations
-            && a.text.utf8.elementsEqual(b.text.utf8)
-            && a.references.elementsEqual(b.references) {
-                $0.name == $1.name && state[$0.target]?.guid == state[$1.target]?.guid
-            }
+    private func isSame(_ a: StoredVersion, _ b: StoredVersion) -> Bool {
+        a.content.annotations == b.content.annotations && state.areSame(a, b)
     }
 }

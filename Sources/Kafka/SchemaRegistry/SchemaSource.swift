@@ -7,7 +7,7 @@ import Synchronization
 final class SchemaSource: Hashable, Sendable {
     /// What the index keeps of a parsed schema.
     struct Summary {
-        let fingerprint: [UInt8]
+        let fingerprints: [[UInt8]]
         let recordName: String?
     }
 

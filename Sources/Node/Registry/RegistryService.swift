@@ -381,11 +381,7 @@ package actor RegistryService: LoopActor {
         _ caller: RegistryCaller,
         _ outcome: String
     ) {
-        let shown = (decision.response.members ?? []).filter {
-            ["id", "version", "compatibility", "normalize", "mode"].contains($0.name)
-        }
-        let permanent = request.query["permanent"].map { ["permanent=\($0)"] } ?? []
-        let details = [outcome] + permanent + shown.map { "\($0.name)=\($0.value.text)" }
+        let details = [outcome] + decision.auditDetails(of: request)
         audit.changed(
             caller.identity,
             request: request.name,

@@ -106,11 +106,11 @@ import Testing
     }
 
     @Test func `a version inherits rules, and other rules make another schema`() {
-        registry.register("a", avro(), #""ruleSet":{"domainRules":[]}"#)
+        registry.register("a", avro(), #""ruleSet":{"enableAt":"ALL"}"#)
         #expect(registry.register("a", avro()) == 1)
         #expect(registry.register("b", avro()) == 2)
         #expect(registry.register("a", avro("x")) == 3)
-        #expect(registry.ask("GET /schemas/ids/3")["ruleSet"]?.text == #"{"domainRules":[]}"#)
+        #expect(registry.ask("GET /schemas/ids/3")["ruleSet"]?.text == #"{"enableAt":"ALL"}"#)
     }
 
     @Test func `a full registry refuses schemas until some are deleted`() {
