@@ -9,7 +9,7 @@ import Testing
 
 /// The password of every user is `pass:word`; `reader` may describe the cluster and the topic
 /// `open`, `watcher` the cluster and every topic, and `operator` may do everything.
-private final class ScriptedAccess: AdminAccess {
+final class ScriptedAccess: AdminAccess {
     private final class Sink: AuditSink {
         let events = Mutex<[AuditEvent]>([])
         func write(_ event: AuditEvent) { events.withLock { $0.append(event) } }

@@ -1,0 +1,96 @@
+import Security
+import Synchronization
+import Testing
+
+@testable import Admin
+
+/// The token `good` is `app`'s and `later` cannot be checked; the certificate `[1]` is `machine`'s.
+private struct ScriptedLogins: ApplicationLogins {
+    var takesTokens = true
+    var takesCertificates = true
+
+    func logIn(token: [UInt8], certificate: PresentedChain?) -> ApplicationLogin {
+        switch String(decoding: token, as: UTF8.self) {
+        case "good": .accepted(Principal(user: "app"))
+        case "later": .unavailable(reason: "no keys")
+        default: .rejected(user: nil, reason: "expired")
+        }
+    }
+
+    func logIn(certificate: PresentedChain) -> ApplicationLogin {
+        certificate.pem == [1]
+            ? .accepted(Principal(user: "machine")) : .rejected(user: nil, reason: "untrusted")
+    }
+}
+
+/// Responds with the caller's principal.
+private struct EchoingRegistry: RegistryBackend {
+    func respond(
+        to request: AdminRequest,
+        from client: ClientIdentity,
+        holdsToken: Bool
+    ) -> @Sendable () -> AdminResponse {
+        { RegistryRoutes.response(200, json: "\(client.principal)") }
+    }
+}
+
+@Suite struct `A login at the registry` {
+    private static let adminToken = "0123456789abcdef"
+    private let access = ScriptedAccess()
+
+    /// The principal, or the status of a refusal.
+    private func logIn(
+        _ header: String? = nil,
+        certificate: UInt8? = nil,
+        users: AdminUsers = .required,
+        _ applications: ScriptedLogins = ScriptedLogins()
+    ) async -> String {
+        let routes = RegistryRoutes(
+            token: AdminToken(Self.adminToken),
+            users: users,
+            applications: applications,
+            hosts: AllowedHosts()
+        )
+        routes.publish(EchoingRegistry(), access: access)
+        var request = AdminRequest(method: "GET", path: "/subjects", authorization: header)
+        request.certificate = certificate.map { PresentedChain(pem: [$0]) }
+        guard case .asking(let ask) = routes.answer(request) else { return "not asked" }
+        let response = await ask()()
+        return response.status == 200 ? response.body : "\(response.status)"
+    }
+
+    @Test func `is decided by the header, and without one by the certificate`() async {
+        #expect(await logIn(certificate: 1) == "User:machine")
+        #expect(await logIn("bearer  good", certificate: 1) == "User:app")
+        #expect(await logIn("Bearer \(Self.adminToken)", certificate: 1) == "Token:admin")
+        #expect(await logIn("Basic dTpwYXNzOndvcmQ=", certificate: 2) == "User:u")
+        #expect(access.events.isEmpty)
+        #expect(await logIn("Bearer bad", certificate: 1) == "401")
+    }
+
+    @Test func `that fails is delayed and audited`() async {
+        #expect(await logIn("Bearer bad") == "401")
+        #expect(await logIn("Bearer") == "401")
+        #expect(await logIn(certificate: 2) == "401")
+        let delays = access.delays.load(ordering: .relaxed)
+        #expect(delays == 3 && access.events.count == 3)
+    }
+
+    @Test func `that cannot be checked is not called wrong`() async {
+        #expect(await logIn("Bearer later") == "503")
+        #expect(access.events.isEmpty)
+    }
+
+    @Test func `is anonymous only where a listener admits that`() async {
+        #expect(await logIn() == "401")
+        #expect(await logIn(certificate: 2, users: .optional) == "User:ANONYMOUS")
+        #expect(await logIn(certificate: 1, users: .optional) == "User:machine")
+        #expect(await logIn("Bearer bad", users: .optional) == "401")
+    }
+
+    @Test func `takes nothing that no listener takes`() async {
+        let none = ScriptedLogins(takesTokens: false, takesCertificates: false)
+        #expect(await logIn("Bearer good", none) == "401")
+        #expect(await logIn(certificate: 1, none) == "401")
+    }
+}

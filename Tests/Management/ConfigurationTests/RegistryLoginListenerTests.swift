@@ -1,0 +1,70 @@
+import Testing
+
+@testable import Configuration
+
+@Suite struct `The listeners whose logins the registry takes` {
+    private static let tls = "admin.tls.cert.file=/c\nadmin.tls.key.file=/k"
+
+    /// `TOKENS` and `CLEAR` take tokens with and without TLS, and `CERTS` certificates.
+    private func parse(
+        listeners host: String,
+        registry: String,
+        _ more: String = ""
+    ) throws
+        -> Parsed
+    {
+        try Parsed(
+            properties: """
+                listeners=TOKENS://\(host):1,CLEAR://\(host):2,CERTS://\(host):3
+                listener.security.protocol.map=TOKENS:SASL_SSL,CLEAR:SASL_PLAINTEXT,CERTS:SSL
+                ssl.cert.file=/c
+                ssl.key.file=/k
+                ssl.ca.file=/a
+                listener.name.certs.ssl.client.auth=required
+                sasl.enabled.mechanisms=OAUTHBEARER
+                sasl.oauthbearer.jwks.endpoint.url=file:///keys
+                sasl.oauthbearer.expected.issuer=issuer
+                sasl.oauthbearer.expected.audience=kafka
+                schema.registry.addr=\(registry):8081
+                \(more)
+                """
+        )
+    }
+
+    @Test(arguments: [
+        ("0.0.0.0", "0.0.0.0", true), ("0.0.0.0", "10.0.0.5", true), ("10.0.0.5", "10.0.0.5", true),
+        ("10.0.0.5", "127.0.0.1", true), ("127.0.0.1", "127.0.0.1", true),
+        ("127.0.0.1", "0.0.0.0", false), ("10.0.0.5", "0.0.0.0", false),
+        ("10.0.0.5", "192.0.2.1", false),
+    ])
+    func `are reached from wherever it is`(_ host: String, _ registry: String, _ lends: Bool) throws
+    {
+        let parsed = try parse(listeners: host, registry: registry, Self.tls)
+        #expect(
+            parsed.server.registryLoginListeners == (lends ? ["TOKENS", "CLEAR", "CERTS"] : [])
+        )
+        #expect(parsed.warnings.count { $0.contains("from further away") } == (lends ? 0 : 3))
+    }
+
+    @Test func `have no TLS that it lacks`() throws {
+        let open = try parse(listeners: "0.0.0.0", registry: "0.0.0.0")
+        #expect(open.server.registryLoginListeners == ["CLEAR"])
+        #expect(open.warnings.count { $0.contains("do not log in to the schema registry") } == 2)
+        let local = try parse(listeners: "0.0.0.0", registry: "127.0.0.1")
+        #expect(local.server.registryLoginListeners == ["TOKENS", "CLEAR"])
+    }
+
+    @Test func `can be named, if they can have an effect`() throws {
+        func naming(_ names: String, _ more: String = "") throws -> Parsed {
+            let setting = "schema.registry.login.listeners=\(names)\n\(more)"
+            return try parse(listeners: "127.0.0.1", registry: "0.0.0.0", setting)
+        }
+        let named = try naming("certs,TOKENS", Self.tls)
+        #expect(named.server.registryLoginListeners == ["CERTS", "TOKENS"])
+        #expect(try naming("none").server.registryLoginListeners.isEmpty)
+        #expect(Parsed.refusal { try naming("CERTS") }.contains("set admin.tls.cert.file"))
+        #expect(
+            Parsed.refusal { try naming("OTHER") }.contains("names OTHER, which is no listener")
+        )
+    }
+}
