@@ -123,6 +123,9 @@ CLIENT_PROPERTIES |= {
     for key in ("client.credentials.client.id", "client.credentials.client.secret", "client.id", "client.secret",
                 "extensions", "header.urlencode", "scope", "token.endpoint.url")
 }
+# Of clients of the schema registry.
+CLIENT_PROPERTIES |= {"basic.auth.user.info", "bearer.auth.credentials.source"}
+CLIENT_PROPERTIES |= {"ssl.certificate.location", "ssl.key.location"}
 # A setting of classic consumers.
 CLIENT_PROPERTIES |= {"session.timeout.ms"}
 # A setting of all clients.
