@@ -44,7 +44,7 @@ struct SchemaParser {
     private static let referenceDiscount = 4
 
     private let cache: ParsedSchemas
-    private var references: [SchemaSource: Schema] = [:]
+    private var references: [SchemaSource: ReferencedSchema] = [:]
     private(set) var spentBytes: Int
 
     init(cache: ParsedSchemas, spentBytes: Int = 0) {
@@ -68,9 +68,9 @@ struct SchemaParser {
 
     private mutating func parse(
         _ source: SchemaSource,
-        reusing earlier: [SchemaSource: Schema]
+        reusing earlier: [SchemaSource: ReferencedSchema]
     ) throws(RegistryError) -> Schema {
-        if let known = references[source] ?? earlier[source] ?? cache[source] { return known }
+        if let known = cache[source] { return known }
         let content = source.content
         guard let type = SchemaType(rawValue: content.type) else {
             throw RegistryError(
@@ -80,9 +80,14 @@ struct SchemaParser {
         }
         var named: [SchemaReference] = []
         for (reference, target) in zip(content.references, source.references) {
-            let schema = try parse(target, reusing: earlier)
+            let schema: ReferencedSchema
+            if let known = references[target] ?? earlier[target] {
+                schema = known
+            } else {
+                schema = ReferencedSchema(try parse(target, reusing: earlier))
+            }
             references[target] = schema
-            named.append(SchemaReference(name: reference.name, schema: schema))
+            named.append(SchemaReference(name: reference.name, schema))
         }
         let (own, all) = (content.text.utf8.count, SchemaSource.bytes(of: [source]))
         try spend(own + SchemaSource.bytes(of: source.references) / Self.referenceDiscount)

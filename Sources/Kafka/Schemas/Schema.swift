@@ -33,11 +33,31 @@ package enum TextFormat: String, Sendable, CaseIterable {
 package struct SchemaReference: Sendable {
     /// An Avro type's full name, the target of a `$ref`, or the path of an `import`.
     package let name: String
-    package let schema: Schema
+    package let schema: ReferencedSchema
 
-    package init(name: String, schema: Schema) {
-        self.name = name
-        self.schema = schema
+    package init(name: String, schema: Schema) { self.init(name: name, ReferencedSchema(schema)) }
+
+    package init(name: String, _ schema: ReferencedSchema) {
+        (self.name, self.schema) = (name, schema)
+    }
+}
+
+/// What other schemas need of a schema.
+///
+/// Avro and JSON Schema parse the text again. Their parsed forms include those of all references,
+/// so keeping them would make the memory of a chain grow with the square of its length.
+package final class ReferencedSchema: Sendable {
+    let type: SchemaType
+    let text: String
+    let references: [SchemaReference]
+    let needsLevel4: Bool
+    /// Only for Protobuf.
+    let parsed: (any SchemaFormat)?
+
+    package init(_ schema: Schema) {
+        (type, text, references) = (schema.type, schema.text, schema.references)
+        needsLevel4 = schema.needsLevel4
+        parsed = schema.type == .protobuf ? schema.parsed : nil
     }
 }
 
