@@ -145,7 +145,7 @@ package final class RegistryCore {
             id: version.id,
             subject: version.place.subject,
             version: version.place.version,
-            schema: try index.schema(of: version, in: state)
+            schema: try index.derive("schema", from: version.content, in: state) { $0 }
         )
     }
 
@@ -169,6 +169,9 @@ package final class RegistryCore {
         )
         let contexts = RegistryContexts(settings: settings, access: access)
         let route = try contexts.resolve(asked)
+        if request.body.count > SchemaJob.smallBytes, !request.isBodyParsed {
+            throw index.need(SchemaJob(kind: .largeParse) { _ = try? request.json() })
+        }
         func adding(_ decision: RegistryDecision) throws(RegistryError) -> RegistryDecision {
             try fitting(contexts.opening(decision))
         }

@@ -1,5 +1,6 @@
 import JSONParsing
 import Schemas
+import Synchronization
 
 /// A request of Confluent's HTTP API.
 package struct RegistryRequest: Sendable {
@@ -19,6 +20,12 @@ package struct RegistryRequest: Sendable {
     /// Of the node that was asked, for `/v1/metadata`.
     package var server = (clusterID: "", release: "")
     private let parameters: [Parameter]
+    private let parsedBody = ParsedBody()
+
+    /// A request is decided several times, and its body is parsed once.
+    private final class ParsedBody: Sendable {
+        let json = Mutex<ExactJSON?>(nil)
+    }
 
     package init(_ method: String, _ segments: [String], parameters: [Parameter], body: [UInt8]) {
         (self.method, self.segments, self.body) = (method, segments, body)
@@ -126,8 +133,15 @@ package struct RegistryRequest: Sendable {
             .prefix(limit <= 0 ? most : min(limit, most))
     }
 
+    var isBodyParsed: Bool { parsedBody.json.withLock { $0 != nil } }
+
     func json() throws(RegistryError) -> ExactJSON {
-        guard let json = ExactJSON.document(body, maxValues: 50_000), json.members != nil else {
+        let json = parsedBody.json.withLock { known in
+            let json = known ?? ExactJSON.document(body, maxValues: 50_000) ?? .null
+            known = json
+            return json
+        }
+        guard json.members != nil else {
             throw RegistryError(
                 .badRequest,
                 "The body must be a JSON object of at most 32 levels and 50000 values."

@@ -39,11 +39,6 @@ extension SchemaIndex {
         try answer(name, about: source(of: content, in: state)) { try body($1.parse($0)) }
     }
 
-    func schema(of version: StoredVersion, in state: RegistryState) throws(RegistryError) -> Schema
-    {
-        try derive("schema", from: version.content, in: state) { $0 }
-    }
-
     private func answer<Value: Sendable>(
         _ name: String,
         about source: SchemaSource,

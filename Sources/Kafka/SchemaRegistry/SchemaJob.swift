@@ -11,7 +11,7 @@ package struct SchemaJob: Sendable {
     }
 
     /// A schema is small up to this size, with its references.
-    static let smallBytes = 64 << 10
+    package static let smallBytes = 64 << 10
     /// A comparison of small schemas is small up to this size of all its pairs.
     static let smallComparisonBytes = 2 << 20
 

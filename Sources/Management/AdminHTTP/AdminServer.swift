@@ -12,8 +12,10 @@ import Synchronization
 /// a slow reader or a long text.
 package final class AdminServer: Sendable {
     package struct Limits: Sendable {
-        /// Connections that wait for their client, and as many again that wait for the node.
+        /// Connections that wait for their client.
         package var connections = 64
+        /// Requests that wait for the node, if not as many again.
+        package var waitingRequests: Int?
         /// Memory of a connection, and so the longest request head.
         package var connectionBytes = 16 << 10
         package var bodyBytes = 4 << 10
@@ -64,7 +66,9 @@ package final class AdminServer: Sendable {
         self.loop = loop
         self.limits = limits
         drain = UploadDrain(on: loop)
-        connections = Mutex(OpenConnections(limit: limits.connections))
+        connections = Mutex(
+            OpenConnections(limit: limits.connections, waitingRequests: limits.waitingRequests)
+        )
         deadlines = Deadlines(limits.deadlineNanoseconds, on: worker, clock: loop.clock)
         deadlineWorker = worker
         storeDeadlines = Deadlines(limits.storeDeadlineNanoseconds, on: worker, clock: loop.clock)
@@ -138,7 +142,7 @@ package final class AdminServer: Sendable {
             let daemon = chronik_mhd_start(
                 listener ?? -1,
                 // Beyond what is let stay open, so that the daemon never stops accepting.
-                UInt32(2 * limits.connections + 16),
+                UInt32(limits.connections + (limits.waitingRequests ?? limits.connections) + 16),
                 limits.connectionBytes,
                 UInt32(limits.idleSeconds),
                 AdminServer.handle,

@@ -11,11 +11,14 @@ struct OpenConnections {
     }
 
     private let limit: Int
+    private let waitingRequests: Int
     /// By descriptor; without those that are being closed.
     private var connections: [Int32: Waiting] = [:]
     private var events = 0
 
-    init(limit: Int) { self.limit = limit }
+    init(limit: Int, waitingRequests: Int? = nil) {
+        (self.limit, self.waitingRequests) = (limit, waitingRequests ?? limit)
+    }
 
     /// Returns the connections to close in its favour.
     mutating func accept(_ descriptor: Int32) -> [Int32] {
@@ -33,7 +36,7 @@ struct OpenConnections {
     /// False when too many wait for the node already.
     mutating func waitForNode(_ descriptor: Int32) -> Bool {
         guard connections[descriptor] != nil,
-            connections.values.count(where: { $0 == .forNode }) < limit
+            connections.values.count(where: { $0 == .forNode }) < waitingRequests
         else { return false }
         connections[descriptor] = .forNode
         return true

@@ -47,10 +47,10 @@ final class SchemaWorkers: Sendable {
             return $0.requests[kind, default: 0]
         }
         defer { state.withLock { $0.requests[kind, default: 0] -= 1 } }
-        guard count <= kind.maxRequests else {
+        if let most = kind.maxRequests, count > most {
             throw RegistryError(
                 .timeout,
-                "\(kind.maxRequests) requests already wait for \(kind.work) on this node; retry."
+                "\(most) requests already wait for \(kind.work) on this node; retry."
             )
         }
         guard await perform(job, beginningBy: deadline) else {
@@ -69,13 +69,18 @@ final class SchemaWorkers: Sendable {
     }
 }
 
+extension RegistryService {
+    /// The registry's port must take so many requests besides all others.
+    package static let maxRequestsWithSlowJobs =
+        SchemaJob.Kind.allCases.compactMap(\.maxRequests).reduce(0, +)
+}
+
 extension SchemaJob.Kind {
     var isLarge: Bool { self == .largeParse || self == .largeComparison }
 
-    /// Those that have a limit leave connections of the registry's port to the other requests.
-    fileprivate var maxRequests: Int {
+    fileprivate var maxRequests: Int? {
         switch self {
-        case .smallParse: .max
+        case .smallParse: nil
         case .largeParse: 32
         case .smallComparison: 64
         case .largeComparison: 8

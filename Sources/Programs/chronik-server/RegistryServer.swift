@@ -48,6 +48,7 @@ struct RegistryServer: Sendable {
         var limits = AdminServer.Limits()
         // Longer than the registry waits for a leader, so that its own error is the one that is sent.
         limits.deadlineNanoseconds = .seconds(60)
+        limits.waitingRequests = limits.connections + RegistryService.maxRequestsWithSlowJobs
         // The head must hold a token of the size that listeners take by default.
         limits.connectionBytes = 80 << 10
         do {

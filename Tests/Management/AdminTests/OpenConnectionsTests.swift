@@ -24,4 +24,12 @@ import Testing
         #expect(first && !second)
         #expect(closed == [[], [], [2], [3, 1]])
     }
+
+    @Test func `more requests may wait for the node than connections for their client`() {
+        var connections = OpenConnections(limit: 1, waitingRequests: 2)
+        let waits = [Int32(1), 2, 3].map {
+            connections.accept($0).isEmpty && connections.waitForNode($0)
+        }
+        #expect(waits == [true, true, false])
+    }
 }
