@@ -1,5 +1,9 @@
 import JSONParsing
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// The highest id that each context has given out, also if its schema is gone.
 struct HighestIDs {
     /// Every context continues above it, also one that does not exist yet; see ``IDSkip``.
@@ -8,7 +12,16 @@ struct HighestIDs {
     private var seen: [String: Int32] = [:]
     private var recorded: [String: Int32] = [:]
 
-    subscript(context: String) -> Int32 { max(floor, seen[context] ?? 0) }
+    subscript(context: String) -> Int32 {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .contextIDsNotSkipped,
+            context != QualifiedSubject.defaultContext
+        {
+            return seen[context] ?? 0
+        }
+        #endif
+        return max(floor, seen[context] ?? 0)
+    }
 
     var ofAll: Int32 { seen.values.reduce(floor, max) }
 

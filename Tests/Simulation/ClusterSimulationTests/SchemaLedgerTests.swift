@@ -40,6 +40,22 @@ import Testing
         expect([.twoSchemas])
     }
 
+    @Test mutating func `each context has ids of its own`() {
+        ledger.see(Self.entry(of: ":.a:s", version: 1, id: 2, "c"), during: 4...5)
+        expect([])
+        ledger = ledger.restored(requestedAt: 0)
+        ledger.see(id: 2, in: ".a", naming: "b")
+        expect([.twoSchemas])
+    }
+
+    @Test mutating func `a version agrees with its neighbours`() {
+        ledger.see(Self.entry(version: 3, id: 3, "c_int"), during: 4...5)
+        ledger.see(Self.entry(version: 5, id: 5, "e_string"), during: 4...5)
+        expect([])
+        ledger.see(Self.entry(version: 4, id: 4, "d_int"), during: 4...5)
+        expect([.wrongAnswer])
+    }
+
     @Test mutating func `a version names no second schema`() {
         ledger.see(Self.entry(version: 2, id: 3, "c"), during: 2...3)
         expect([.twoSchemas])

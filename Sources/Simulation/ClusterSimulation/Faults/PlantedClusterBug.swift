@@ -12,6 +12,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Registry
+import SchemaRegistry
 import ShareDelivery
 import WriteAheadLog
 import WriteCaching
@@ -125,6 +126,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case schemaIDRace = "schema-id-race"
     case staleSchemasServed = "stale-schemas-served"
     case schemasReadUnconfirmed = "schemas-read-unconfirmed"
+    case staleVerdictUsed = "stale-verdict-used"
     case revokingTasksForgotten = "revoking-tasks-forgotten"
     case abortMarkerNotCopied = "abort-marker-not-copied"
     case logStartNotFollowed = "log-start-not-followed"
@@ -140,6 +142,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case groupConfigsNotFollowed = "group-configs-not-followed"
     case denialTakenForFence = "denial-taken-for-fence"
     case lostSchemaIDsReused = "lost-schema-ids-reused"
+    case contextIDsNotSkipped = "context-ids-not-skipped"
     case overlapNotCompared = "overlap-not-compared"
     case conflictNotReported = "conflict-not-reported"
     case startOutrunsPositions = "start-outruns-positions"
@@ -284,6 +287,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .schemaIDRace: .schemaIDRace
         case .staleSchemasServed: .staleSchemasServed
         case .schemasReadUnconfirmed: .schemasReadUnconfirmed
+        case .staleVerdictUsed: .staleVerdictUsed
         case .revokingTasksForgotten: .revokingTasksForgotten
         case .abortMarkerNotCopied: .abortMarkerNotCopied
         case .logStartNotFollowed: .logStartNotFollowed
@@ -299,6 +303,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .groupConfigsNotFollowed: .groupConfigsNotFollowed
         case .denialTakenForFence: .denialTakenForFence
         case .lostSchemaIDsReused: .lostSchemaIDsReused
+        case .contextIDsNotSkipped: .contextIDsNotSkipped
         case .overlapNotCompared: .overlapNotCompared
         case .conflictNotReported: .conflictNotReported
         case .startOutrunsPositions: .startOutrunsPositions

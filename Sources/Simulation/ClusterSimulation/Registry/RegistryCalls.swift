@@ -20,7 +20,7 @@ struct RegistryCalls: Sendable {
         case failure
     }
 
-    private static let caller = RegistryCaller(
+    static let caller = RegistryCaller(
         identity: ClientIdentity(
             principal: .anonymous,
             host: "clients",
@@ -34,13 +34,23 @@ struct RegistryCalls: Sendable {
 
     private var world: ClusterWorld { workload.world }
 
-    /// A schema is named by its one field, whose default makes it compatible with all others.
-    func register(_ schema: String, in subject: String) async -> Entry? {
-        let field = #"{"name":"\#(schema)","type":"int","default":0}"#
-        let text = #"{"type":"record","name":"r","fields":[\#(field)]}"#
+    /// A schema is named by its first field, whose default makes it compatible with all others.
+    ///
+    /// Only a shared field can make it incompatible. With `isLarge` the request, but not the stored
+    /// schema, is large enough for the workers of large schemas.
+    func register(_ schema: String, in subject: String, isLarge: Bool = false) async -> Entry? {
+        let shared = SchemaLedger.SharedField(of: schema)
+        var fields = #"{"name":"\#(schema)","type":"int","default":0}"#
+        if let shared {
+            let value = shared == .int ? "0" : "\"\""
+            fields += #",{"name":"shared","type":"\#(shared.rawValue)","default":\#(value)}"#
+        }
+        let padding = String(repeating: " ", count: isLarge ? SchemaJob.smallBytes : 0)
+        let text = #"{"type":"record","name":"r",\#(padding)"fields":[\#(fields)]}"#
         let body = Array(ExactJSON.object([("schema", .string(text))]).text.utf8)
         let request = RegistryRequest("POST", ["subjects", subject, "versions"], body: body)
-        guard case .success(let json, let time) = await send(request), let entry = entry(json)
+        guard case .success(let json, let time) = await send(request, mayConflict: shared != nil),
+            let entry = entry(json)
         else { return nil }
         if entry.schema != schema || entry.version.subject != subject {
             report("answers the registration of \(schema) in \(subject) with \(json.text)")
@@ -75,9 +85,12 @@ struct RegistryCalls: Sendable {
 
     /// A node serves an id that it knows from its own copy, so a success says nothing of versions.
     func lookUpID(of entry: Entry) async {
-        switch await send(RegistryRequest("GET", ["schemas", "ids", "\(entry.id)"])) {
+        let context = entry.version.context
+        let query = context == QualifiedSubject.defaultContext ? [:] : ["subject": ":\(context):"]
+        switch await send(RegistryRequest("GET", ["schemas", "ids", "\(entry.id)"], query: query)) {
         case .success(let json, _):
-            workload.record { $0.see(id: entry.id, naming: Self.schema(in: json) ?? json.text) }
+            let schema = Self.schema(in: json) ?? json.text
+            workload.record { $0.see(id: entry.id, in: context, naming: schema) }
         case .notFound(let time):
             workload.record { $0.see(entry.version, as: .absent, during: time) }
         case .failure: break
@@ -85,11 +98,16 @@ struct RegistryCalls: Sendable {
     }
 
     func list() async -> [Entry]? {
-        let request = RegistryRequest("GET", ["schemas"], query: ["deleted": "true"])
-        guard case .success(let json, let time) = await send(request) else { return nil }
+        func request(deleted: Bool) -> RegistryRequest {
+            let query = ["subjectPrefix": ":*:", "deleted": "\(deleted)"]
+            return RegistryRequest("GET", ["schemas"], query: query)
+        }
+        guard case .success(let json, let time) = await send(request(deleted: true)) else {
+            return nil
+        }
         // The list does not say which versions are soft-deleted. A second one has the others; a
         // version that it lacks has been deleted by the time of its response.
-        guard case .success(let live, let later) = await send(RegistryRequest("GET", ["schemas"]))
+        guard case .success(let live, let later) = await send(request(deleted: false))
         else { return nil }
         let liveVersions = Set((live.arrayValue ?? []).compactMap(entry).map(\.version))
         let entries = (json.arrayValue ?? []).compactMap(entry).map {
@@ -101,7 +119,7 @@ struct RegistryCalls: Sendable {
         return entries
     }
 
-    private func send(_ request: RegistryRequest) async -> Reply {
+    private func send(_ request: RegistryRequest, mayConflict: Bool = false) async -> Reply {
         let began = world.history.count
         do {
             let json = try await service.respond(to: request, as: Self.caller)
@@ -111,6 +129,7 @@ struct RegistryCalls: Sendable {
             if error.status == 404 && request.method == "GET" {
                 return .notFound(during: began...world.history.count)
             }
+            if mayConflict, error.kind == .incompatible { return .failure }
             if error.status != 500 { report("answers \(request.name) with \(error.json.text)") }
             workload.lastFailure = "node \(node) fails \(request.name): \(error)"
             world.onTell?(workload.lastFailure)

@@ -2,12 +2,16 @@ import Broker
 import ClusterMetadata
 import KafkaHistory
 import Platform
+import SchemaRegistry
 import Simulator
 
 /// Registers, looks up and deletes schemas on all nodes at the same instant, round after round.
 ///
 /// A permanent deletion frees a version's number. So only subjects that get a single registration are
 /// deleted permanently, and no number is ever given out twice.
+///
+/// A contested subject has one version, and then gets schemas on all nodes at once that agree with that
+/// version but not all with each other.
 final class RegistryWorkload: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private typealias Entry = SchemaLedger.Entry
@@ -19,6 +23,7 @@ final class RegistryWorkload: @unchecked Sendable {
     }
 
     private static let sharedSubjects = ["s0", "s1", "s2"]
+    private static let contexts = [QualifiedSubject.defaultContext, ".a", ".b"]
     /// Below what one response lists.
     private static let maxVersions = 900
     /// Per node and second, unless it answers: one that stands still must go on getting requests.
@@ -35,6 +40,8 @@ final class RegistryWorkload: @unchecked Sendable {
     private var registered: [Entry] = []
     /// Acknowledged versions with the deletion that each may get next.
     private var deletable: [(entry: Entry, next: SchemaLedger.State)] = []
+    /// Subjects whose contest may begin.
+    private var contested: [String] = []
     private var hasRun = false
     /// Why the registry has not converged.
     var lastFailure = "no request to the registry was answered"
@@ -82,6 +89,7 @@ final class RegistryWorkload: @unchecked Sendable {
         while !world.areProducersEnding && !world.isOver {
             // Producers that start together register the same schema.
             let common = client.generator.chance(1, in: 6) ? newSchema() : nil
+            if let subject = contested.popLast() { contest(subject) }
             for node in world.nodes {
                 for _ in 0...client.generator.below(2)
                 where recentCalls(to: node) < Self.maxCallsPerNode {
@@ -109,14 +117,46 @@ final class RegistryWorkload: @unchecked Sendable {
         return "f\(world.incarnation)_\(lastSchema)"
     }
 
+    /// In any context that the node would accept.
+    private func subject(_ name: String, on node: SimulatedNode) -> String {
+        let hasContexts = node.isUp && node.image.featureLevel >= .level4
+        let context = Self.contexts[client.generator.below(hasContexts ? Self.contexts.count : 1)]
+        return QualifiedSubject(context: context, name: name).text
+    }
+
+    private func prepareContest(on node: SimulatedNode) {
+        let schema = newSchema()
+        let subject = subject("contested-\(schema)", on: node)
+        call(node) { [self] in
+            versionCount += 1
+            if await $0.register(schema, in: subject) != nil { contested.append(subject) }
+        }
+    }
+
+    private func contest(_ subject: String) {
+        let fields = SchemaLedger.SharedField.allCases
+        for node in world.nodes + world.nodes.prefix(1)
+        where node.isUp
+            && (node.image.featureLevel >= .level4 || QualifiedSubject(subject).isInDefaultContext)
+        {
+            let schema = "\(newSchema())_\(fields[client.generator.below(fields.count)])"
+            let isLarge = client.generator.chance(1, in: 8)
+            call(node) { [self] in
+                versionCount += 1
+                _ = await $0.register(schema, in: subject, isLarge: isLarge)
+            }
+        }
+    }
+
     private func act(on node: SimulatedNode, _ common: String?) {
         let shared = Self.sharedSubjects[client.generator.below(Self.sharedSubjects.count)]
         switch client.generator.below(common == nil ? 20 : 8) {
+        case 0 where versionCount < Self.maxVersions * 2 / 3: prepareContest(on: node)
         case 0..<8 where versionCount < Self.maxVersions * 2 / 3:
-            register(common ?? newSchema(), in: shared, on: node)
+            register(common ?? newSchema(), in: subject(shared, on: node), on: node)
         case 0..<12 where versionCount < Self.maxVersions:
             let schema = newSchema()
-            register(schema, in: "only-\(schema)", on: node)
+            register(schema, in: subject("only-\(schema)", on: node), on: node)
         case 0..<15 where !deletable.isEmpty:
             // The newest has the highest id, which must outlive its deletion.
             let skipped = client.generator.below(
@@ -147,7 +187,7 @@ final class RegistryWorkload: @unchecked Sendable {
     }
 
     private func delete(_ entry: Entry, as state: SchemaLedger.State, on node: SimulatedNode) {
-        let isOnly = !Self.sharedSubjects.contains(entry.version.subject)
+        let isOnly = !Self.sharedSubjects.contains(QualifiedSubject(entry.version.subject).name)
         let wholeSubject = isOnly && client.generator.chance(1, in: 2)
         call(node) { [self] in
             guard await $0.delete(entry, as: state, wholeSubject: wholeSubject) else { return }
@@ -197,7 +237,8 @@ final class RegistryWorkload: @unchecked Sendable {
 
     func registerOne(on node: SimulatedNode) async {
         let schema = newSchema()
-        _ = await insist(on: node) { await $0.register(schema, in: "only-\(schema)") }
+        let subject = subject("only-\(schema)", on: node)
+        _ = await insist(on: node) { await $0.register(schema, in: subject) }
     }
 
     /// Repeats a request until it succeeds; `nil` if the run ends first.

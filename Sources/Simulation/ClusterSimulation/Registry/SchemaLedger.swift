@@ -1,4 +1,5 @@
 import KafkaHistory
+import SchemaRegistry
 
 /// What the registry has answered so far, against which each new response is judged.
 ///
@@ -10,6 +11,7 @@ struct SchemaLedger {
         let subject: String
         let number: Int64
 
+        var context: String { QualifiedSubject(subject).context }
         var description: String { "version \(number) of \(subject)" }
 
         static func < (left: Self, right: Self) -> Bool {
@@ -33,6 +35,17 @@ struct SchemaLedger {
         var state = State.live
     }
 
+    /// The type of the one field that some schemas share, with which their names end.
+    ///
+    /// Neither reads the other.
+    enum SharedField: String, CaseIterable {
+        case int, string
+
+        init?(of schema: String) {
+            self.init(rawValue: String(schema.split(separator: "_").last ?? ""))
+        }
+    }
+
     private struct Known {
         let id: Int64
         var requested: State
@@ -42,7 +55,8 @@ struct SchemaLedger {
         func state(before time: Int) -> State? { seen.filter { $0.value < time }.keys.max() }
     }
 
-    private var schemas: [Int64: String] = [:]
+    /// By context and id.
+    private var schemas: [String: [Int64: String]] = [:]
     private var versions: [Version: Known] = [:]
     private var violations: [HistoryViolation] = []
 
@@ -59,13 +73,33 @@ struct SchemaLedger {
         versions[version]?.requested = max(known.requested, state)
     }
 
-    mutating func see(id: Int64, naming schema: String) {
-        guard let first = schemas[id] else { return schemas[id] = schema }
-        if first != schema { violate(.twoSchemas, "id \(id) names \(first) and \(schema)") }
+    mutating func see(
+        id: Int64,
+        in context: String = QualifiedSubject.defaultContext,
+        naming schema: String
+    ) {
+        guard let first = schemas[context]?[id] else {
+            return schemas[context, default: [:]][id] = schema
+        }
+        guard first != schema else { return }
+        violate(.twoSchemas, "id \(id) of the context \(context) names \(first) and \(schema)")
+    }
+
+    /// Versions with the shared field are never deleted, so each was compared with the one before it.
+    private mutating func checkCompatibility(of entry: Entry) {
+        guard let own = SharedField(of: entry.schema) else { return }
+        for number in [entry.version.number - 1, entry.version.number + 1] {
+            let other = Version(subject: entry.version.subject, number: number)
+            guard let id = versions[other]?.id, let schema = schemas[other.context]?[id],
+                SharedField(of: schema) ?? own != own
+            else { continue }
+            violate(.wrongAnswer, "\(entry.version) is incompatible with version \(number)")
+        }
     }
 
     mutating func see(_ entry: Entry, during request: ClosedRange<Int>) {
-        see(id: entry.id, naming: entry.schema)
+        see(id: entry.id, in: entry.version.context, naming: entry.schema)
+        if versions[entry.version] == nil { checkCompatibility(of: entry) }
         let known = versions[entry.version] ?? Known(id: entry.id, requested: entry.state)
         guard known.id == entry.id else {
             return violate(.twoSchemas, "\(entry.version) has the ids \(known.id) and \(entry.id)")
