@@ -12,9 +12,6 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   secrets: [admin-token]
-  networks:
-    default:
-      aliases: [schema-registry]
 
 x-settings: &settings
   CHRONIK_PEERS: 1@node1:5001,2@node2:5001,3@node3:5001
@@ -23,10 +20,10 @@ x-settings: &settings
   CHRONIK_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,HOST:PLAINTEXT
   CHRONIK_ADMIN_ADDR: 0.0.0.0:9644
   CHRONIK_ADMIN_TOKEN_FILE: /run/secrets/admin-token
-  # Takes over the topic _schemas: remove this line if another registry uses the cluster.
-  CHRONIK_SCHEMA_REGISTRY_ADDR: 0.0.0.0:8081
-  # Without a login, the registry responds only to names that it knows.
-  CHRONIK_ADMIN_ALLOWED_HOSTS: schema-registry
+  # The schema registry, at http://node1:8081. It takes over the topic _schemas, so stop any other
+  # registry first. Other names for a node, such as schema-registry, must be listed.
+  # CHRONIK_SCHEMA_REGISTRY_ADDR: 0.0.0.0:8081
+  # CHRONIK_ADMIN_ALLOWED_HOSTS: schema-registry
 
 services:
   node1:
@@ -35,7 +32,7 @@ services:
       <<: *settings
       CHRONIK_NODE_ID: "1"
       CHRONIK_ADVERTISED_ADDR: INSIDE://node1:9092,HOST://127.0.0.1:19092
-    ports: ["127.0.0.1:19092:9093", "127.0.0.1:19644:9644", "127.0.0.1:18081:8081"]
+    ports: ["127.0.0.1:19092:9093", "127.0.0.1:19644:9644"]
     volumes: ["node1:/var/lib/chronik"]
   node2:
     <<: *node
@@ -43,7 +40,7 @@ services:
       <<: *settings
       CHRONIK_NODE_ID: "2"
       CHRONIK_ADVERTISED_ADDR: INSIDE://node2:9092,HOST://127.0.0.1:29092
-    ports: ["127.0.0.1:29092:9093", "127.0.0.1:29644:9644", "127.0.0.1:28081:8081"]
+    ports: ["127.0.0.1:29092:9093", "127.0.0.1:29644:9644"]
     volumes: ["node2:/var/lib/chronik"]
   node3:
     <<: *node
@@ -51,7 +48,7 @@ services:
       <<: *settings
       CHRONIK_NODE_ID: "3"
       CHRONIK_ADVERTISED_ADDR: INSIDE://node3:9092,HOST://127.0.0.1:39092
-    ports: ["127.0.0.1:39092:9093", "127.0.0.1:39644:9644", "127.0.0.1:38081:8081"]
+    ports: ["127.0.0.1:39092:9093", "127.0.0.1:39644:9644"]
     volumes: ["node3:/var/lib/chronik"]
 
 volumes:

@@ -292,9 +292,8 @@ def test_bodies_and_paths_as_clients_send_them(open_site):
     )
     assert call(connection, "POST", path, STRING, Content_Encoding="gzip")[0] == 400
     assert call(connection, "POST", path, STRING, Content_Encoding="br")[0] == 415
-    for spelling in (f"{path}/", f"{path};v=1", "/subjects/forms;a=b;c=d/versions"):
-        assert call(connection, "GET", spelling) == (200, [1])
-    for subject in ("forms;a", "forms%3Ba=b"):
+    assert call(connection, "GET", f"{path}/") == (200, [1])
+    for subject in ("forms;a", "forms;a=b", "forms%3Ba=b"):
         assert call(connection, "GET", f"/subjects/{subject}/versions")[1]["error_code"] == 40401
     status, error = call(connection, "GET", path, Host="schema-registry:8081")
     assert status == 403 and "CHRONIK_ADMIN_ALLOWED_HOSTS" in error["message"]

@@ -286,7 +286,7 @@ package final class AdminServer: Sendable {
             host: Self.header("Host", of: connection),
             clientHost: Self.clientHost(of: connection)
         )
-        request.segments = path.utf8.split(separator: UInt8(ascii: "/")).compactMap(Self.segment)
+        request.segments = path.utf8.split(separator: UInt8(ascii: "/")).map(Self.unescaped)
         request.query = Self.query(of: connection)
         do {
             let encoding = Self.header("Content-Encoding", of: connection)
@@ -382,16 +382,6 @@ package final class AdminServer: Sendable {
             _ = MHD_get_connection_values_n(connection, .GET_ARGUMENT_KIND, collect, $0)
         }
         return arguments
-    }
-
-    /// Without matrix parameters, as in `versions;v=1`; any other semicolon is part of a name.
-    private static func segment(_ text: Substring.UTF8View) -> String? {
-        var parts = text.split(separator: UInt8(ascii: ";"), omittingEmptySubsequences: false)
-        while parts.count > 1, parts.last?.contains(UInt8(ascii: "=")) == true {
-            parts.removeLast()
-        }
-        let name = Array(parts.joined(separator: [UInt8(ascii: ";")]))
-        return name.isEmpty ? nil : unescaped(name)
     }
 
     private static func unescaped(_ text: some Collection<UInt8>) -> String {
