@@ -60,6 +60,9 @@ package final class RegistryCore {
 
     package var byteCount: Int { state.byteCount }
 
+    /// Of each subject that is an alias, the one that it stands for.
+    package var aliases: [String: String] { state.aliases }
+
     /// Records that keep deletions and the highest id of an adopted log safe from compaction.
     package var repairs: [RegistryRecord] { state.repairs }
 

@@ -21,7 +21,12 @@ struct RegistryListings {
         let isAll = given.utf8.starts(with: Self.allContexts.utf8)
         let prefix = QualifiedSubject(request.qualified(given))
         let start = isAll ? Array(given.utf8.dropFirst(3)) : Array(prefix.name.utf8)
+        // Without its closing colon, it is the beginning of a context's name.
+        let isOpen =
+            QualifiedSubject.namesContext(given)
+            && given.utf8.count == prefix.context.utf8.count + 1
         return {
+            guard !isOpen else { return $0.utf8.starts(with: given.utf8) && access.sees($0) }
             let subject = QualifiedSubject($0)
             return (isAll || subject.context == prefix.context)
                 && subject.name.utf8.starts(with: start) && access.sees($0)

@@ -5,6 +5,8 @@ package struct SchemaAdmission: Sendable, Hashable {
     /// How the subject that has the schema is named.
     package enum Subject: Sendable {
         case topicKey, topicValue, record, topicRecord
+        /// Whatever its name, which is in `topic` with its context.
+        case aliasTarget
     }
 
     package let subject: Subject
@@ -22,13 +24,21 @@ package struct SchemaAdmission: Sendable, Hashable {
         (self.subject, self.topic) = (subject, topic)
         (self.context, self.identifier) = (context, identifier)
     }
+
+    /// What admits the same records if the topic's subject is one of `aliases`.
+    package func following(_ aliases: [String: String]) -> Self? {
+        guard !aliases.isEmpty, subject == .topicKey || subject == .topicValue else { return nil }
+        let name = topic + (subject == .topicKey ? "-key" : "-value")
+        return aliases[QualifiedSubject(context: context, name: name).text].map {
+            Self(.aliasTarget, topic: $0, identifier)
+        }
+    }
 }
 
 extension StoredVersion {
-    /// Under its own subject, or under an alias of that.
-    func admissions(recordName: String?, as alias: String? = nil) -> [SchemaAdmission] {
+    func admissions(recordName: String?) -> [SchemaAdmission] {
         guard !isDeleted else { return [] }
-        let subject = QualifiedSubject(alias ?? place.subject)
+        let subject = QualifiedSubject(place.subject)
         let name = subject.name
         let topics: [(SchemaAdmission.Subject, String?)] = [
             (.topicKey, name.removing(suffix: "-key")),
@@ -45,7 +55,7 @@ extension StoredVersion {
     }
 }
 
-/// The admissions of topics whose subject is an alias.
+/// The admissions of the subjects that aliases stand for.
 struct AliasAdmissions {
     private var published: Set<SchemaAdmission> = []
     private var revision = 0
@@ -54,13 +64,13 @@ struct AliasAdmissions {
     mutating func takeChanges(in state: RegistryState) -> [(admission: SchemaAdmission, count: Int)]
     {
         guard exchange(&revision, with: state.revision) != state.revision else { return [] }
-        let current = Set(
-            state.aliases.flatMap { alias, target in
-                (state.subjects[target] ?? [:]).values.flatMap {
-                    $0.admissions(recordName: nil, as: alias)
-                }
+        var current: Set<SchemaAdmission> = []
+        for target in Set(state.aliases.values) {
+            for version in (state.subjects[target] ?? [:]).values where !version.isDeleted {
+                current.insert(SchemaAdmission(.aliasTarget, topic: target, .id(version.id)))
+                current.insert(SchemaAdmission(.aliasTarget, topic: target, .guid(version.guid)))
             }
-        )
+        }
         defer { published = current }
         return current.subtracting(published).map { ($0, 1) }
             + published.subtracting(current).map { ($0, -1) }

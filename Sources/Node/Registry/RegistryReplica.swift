@@ -64,7 +64,7 @@ final class RegistryReplica: @unchecked Sendable {
     }
 
     func publish() -> RegistryCore.Statistics {
-        table.apply(core.takeAdmissionChanges())
+        table.apply(core.takeAdmissionChanges(), aliases: core.aliases)
         return core.statistics
     }
 }

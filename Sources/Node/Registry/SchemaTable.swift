@@ -39,6 +39,7 @@ package final class SchemaTable: SchemaValidating {
 
     /// How many versions admit each.
     private let counts = Mutex<[SchemaAdmission: Int]>([:])
+    private let aliases = Mutex<[String: String]>([:])
     private let source = Mutex(Source())
 
     package init() {}
@@ -47,7 +48,8 @@ package final class SchemaTable: SchemaValidating {
 
     func removeAll() { _ = counts.withLock { exchange(&$0, with: [:]) } }
 
-    func apply(_ changes: [(admission: SchemaAdmission, count: Int)]) {
+    func apply(_ changes: [(admission: SchemaAdmission, count: Int)], aliases: [String: String]) {
+        _ = self.aliases.withLock { exchange(&$0, with: aliases) }
         // One at a time, since loops wait for the lock; additions first, so that none is missed.
         for (admission, change) in changes.filter({ $0.count > 0 })
             + changes.filter({ $0.count < 0 })
@@ -138,7 +140,11 @@ package final class SchemaTable: SchemaValidating {
             context: own.context,
             identifier
         )
-        guard counts.withLock({ $0[admission] != nil }) else { return false }
+        if counts.withLock({ $0[admission] == nil }) {
+            guard let target = aliases.withLock({ admission.following($0) }),
+                counts.withLock({ $0[target] != nil })
+            else { return false }
+        }
         part?.known = identifier
         return true
     }

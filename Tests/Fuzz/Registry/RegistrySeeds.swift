@@ -37,8 +37,37 @@ enum RegistrySeeds {
         DELETE|/mode?recursive
         """#
 
+    private static let contexts = #"""
+        POST|/contexts/.c/subjects/a/versions|{"schema":"{\"type\":\"fixed\",\"name\":\"F\",\"size\":1}"}
+        POST|/subjects/:.c:b/versions?format=resolved|{"schema":"[\"F\"]","references":[{"name":"F","subject":"a","version":1}]}
+        PUT|/config/t-value|{"alias":":.c:b"}
+        GET|/schemas/ids/2?subject=t-value?referenceFormat=qualified?findTags=*?fetchMaxId
+        GET|/schemas?subjectPrefix=:*:t?aliases?ruleType=CEL?offset=1?limit=1
+        GET|/subjects/:.c:a/metadata?key=k?value=v
+        POST|/subjects/a|{"schema":"\"int\""}
+        DELETE|/subjects/t-value
+        DELETE|/contexts/c/subjects/b?permanent
+        DELETE|/contexts/:.c:
+        """#
+
+    private static let races = #"""
+        RECORD|{"keytype":"SCHEMA","seq":0,"node":0,"subject":"a","version":1}|{"id":1,"schema":"\"int\""}
+        RECORD|{"keytype":"SCHEMA","seq":0,"node":1,"subject":"b","version":1}|{"id":1,"schema":"\"long\""}
+        RECORD|{"keytype":"DELETE_SUBJECT","seq":2,"node":0,"subject":"a"}|{"subject":"a"}
+        RECORD|{"keytype":"SCHEMA","subject":":.:a","version":1}|{"id":1,"schema":"\"null\""}
+        RECORD|{"keytype":"SCHEMA","subject":":.c:a","version":1}|{"id":1,"schema":"{"}
+        RECORD|{"keytype":"CONTEXT","tenant":"default","context":".c"}|{}
+        RECORD|{"keytype":"ASSOC","subject":"a"}|{}
+        RECORD|{"keytype":"NOOP","subject":"__chronik_highest_id"}|{"id":9,"floor":7,"incarnation":1}
+        GET|/schemas/ids/1?subject=a
+        POST|/subjects/:.d:a/versions|{"schema":"\"long\""}
+        """#
+
     static func all() -> [FuzzProgram.Seed] {
-        [("routes", routes), ("records", records), ("contracts", contracts)].map { name, text in
+        [
+            ("routes", routes), ("records", records), ("contracts", contracts),
+            ("contexts", contexts), ("races", races),
+        ].map { name, text in
             (name, text.utf8.map { $0 == UInt8(ascii: "|") ? UInt8(ascii: "\t") : $0 })
         }
     }

@@ -1,0 +1,193 @@
+import JSONParsing
+import SchemaRegistry
+import Schemas
+import Security
+import Testing
+
+extension TestRegistry {
+    /// The schema's text, or the error's code.
+    func served(_ path: String) -> String? {
+        let response = ask("GET \(path)")
+        return response["schema"]?.stringValue ?? response["error_code"]?.text
+    }
+}
+
+@Suite struct `Contexts of the registry` {
+    private let registry = TestRegistry()
+    private let price = avro("cents")
+    private let heat = avro("degrees")
+
+    init() {
+        registry.register("prices-value", price)
+        registry.register(":.plant:heat-value", heat)
+    }
+
+    @Test(arguments: [
+        ("/schemas/ids/1", "price"), ("/schemas/ids/1?subject=:.plant:heat-value", "heat"),
+        ("/schemas/ids/1?subject=:.plant:", "heat"), ("/schemas/ids/1?subject=heat-value", "heat"),
+        ("/schemas/ids/1?subject=other", "price"),
+        ("/schemas/ids/1?subject=:.:heat-value", "price"),
+        ("/schemas/ids/1?subject=:.plant:other", "40403"),
+        ("/schemas/ids/1?subject=:.no:", "40403"),
+        ("/contexts/.plant/schemas/ids/1", "heat"), ("/contexts/plant/schemas/ids/1", "heat"),
+        ("/contexts/:.plant:/schemas/ids/1?subject=heat-value", "heat"),
+        ("/contexts/./schemas/ids/1", "price"), ("/contexts/.no/schemas/ids/1", "40403"),
+        ("/contexts/.plant/subjects/heat-value/versions/1", "heat"),
+        ("/contexts/.plant/subjects/prices-value/versions/1", "40401"),
+        ("/contexts/.plant/subjects/:.:prices-value/versions/1", "price"),
+        ("/subjects/heat-value/versions/latest", "heat"),
+        ("/subjects/:.:heat-value/versions/1", "40401"),
+        ("/subjects/:.::.plant:heat-value/versions/1", "42208"),
+        ("/subjects/:.__GLOBAL:a/versions/1", "42208"), ("/contexts/a:b/subjects", "42208"),
+    ])
+    func `a request gets its own context's schema or an error`(path: String, expected: String) {
+        for node in [registry, registry.compacted] {
+            #expect(
+                node.served(path) == ["price": price, "heat": heat][expected, default: expected]
+            )
+        }
+    }
+
+    @Test func `a subject that several contexts have is not guessed`() {
+        #expect(registry.register(":.farm:heat-value", avro("other")) == 1)
+        #expect(registry.served("/schemas/ids/1?subject=heat-value") == "42201")
+        #expect(registry.served("/subjects/heat-value/versions/1") == "40401")
+        #expect(registry.code("POST /subjects/heat-value", body(heat)) == 40401)
+    }
+
+    @Test func `only an id that its subject has is served from an old state`() throws {
+        #expect(try !registry.decide("GET /schemas/ids/1?subject=prices-value").needsCurrentState)
+        #expect(try !registry.decide("GET /contexts/.plant/schemas/ids/1").needsCurrentState)
+        #expect(try registry.decide("GET /schemas/ids/1?subject=new-value").needsCurrentState)
+    }
+
+    @Test func `lists cover the contexts that their prefix names`() {
+        #expect(registry.ask("GET /contexts").text == #"[".",".plant"]"#)
+        #expect(registry.ask("GET /contexts?contextPrefix=.p").text == #"[".plant"]"#)
+        #expect(registry.ask("GET /subjects").text == #"[":.plant:heat-value","prices-value"]"#)
+        for path in [
+            "/contexts/.plant/subjects", "/subjects?subjectPrefix=:*:h",
+            "/subjects?subjectPrefix=:.pl",
+        ] {
+            #expect(registry.ask("GET \(path)").text == #"[":.plant:heat-value"]"#)
+        }
+        #expect(registry.ask("GET /contexts/./subjects").text == #"["prices-value"]"#)
+        #expect(registry.ask("GET /schemas").arrayValue?.count == 1)
+        #expect(registry.ask("GET /schemas?subjectPrefix=:*:").arrayValue?.count == 2)
+    }
+
+    @Test func `a schema has one GUID, and an id in each context`() throws {
+        #expect(registry.register(":.plant:prices-value", price) == 2)
+        let guid = try #require(registry.ask("GET /schemas/ids/1")["guid"]?.stringValue)
+        #expect(
+            registry.ask("GET /schemas/guids/\(guid)/ids").text
+                == #"[{"context":".","id":1},{"context":".plant","id":2}]"#
+        )
+    }
+
+    @Test func `a reference is in its schema's context, and says so where that matters`() throws {
+        func referring(to subject: String) -> String {
+            #""references":[{"name":"R","subject":"\#(subject)","version":1}]"#
+        }
+        func written(_ path: String) -> String? {
+            registry.ask("GET \(path)")["references"]?.arrayValue?.first?["subject"]?.stringValue
+        }
+        #expect(registry.register(":.plant:a", #"["R"]"#, referring(to: "prices-value")) == nil)
+        #expect(registry.register(":.plant:a", #"["R"]"#, referring(to: "heat-value")) == 2)
+        #expect(registry.register(":.plant:b", #"["R"]"#, referring(to: ":.:prices-value")) == 3)
+        #expect(registry.code("DELETE /subjects/prices-value") == 42206)
+        let path = "/schemas/ids/2?subject=:.plant:a"
+        #expect(written(path) == "heat-value")
+        #expect(written(path + "&referenceFormat=qualified") == ":.plant:heat-value")
+        registry.register("heat-value", price)
+        #expect(written(path) == ":.plant:heat-value")
+        #expect(written("/contexts/.plant/schemas/ids/2") == "heat-value")
+    }
+
+    @Test func `a context that is deleted and compacted gives out no id again`() {
+        let key = #"{"keytype":"CONTEXT","tenant":"default","context":".plant","magic":0}"#
+        #expect(registry.log.contains(record(key, #"{"tenant":"default","context":".plant"}"#)))
+        registry.ask("DELETE /subjects/:.plant:heat-value")
+        #expect(registry.code("DELETE /contexts/.plant") == 42211)
+        registry.ask("DELETE /subjects/:.plant:heat-value?permanent=true")
+        #expect(registry.code("DELETE /contexts/.plant") == nil)
+        let compacted = registry.compacted
+        #expect(compacted.ask("GET /contexts").text == #"["."]"#)
+        #expect(compacted.register(":.plant:heat-value", price) == 2)
+        #expect(compacted.register(":.new:a", price) == 1)
+    }
+
+    @Test func `after a loss every context skips, also one that was lost`() throws {
+        #expect(registry.register(":.plant:b", price) == 2)
+        registry.losses.incarnation = 1
+        let skip = try #require(registry.core.skip(after: registry.losses))
+        // Release 0.3.0 reads this key, and its id.
+        let key = #"{"keytype":"NOOP","subject":"__chronik_highest_id","magic":0}"#
+        #expect(skip == record(key, #"{"id":100002,"floor":100002,"incarnation":1}"#))
+        #expect(registry.register(":.plant:c", avro("c")) == 100_003)
+        registry.ask("DELETE /subjects/prices-value")
+        registry.ask("DELETE /subjects/prices-value?permanent=true")
+        let old = TestRegistry([record(key, #"{"id":100002,"incarnation":1}"#)])
+        for node in [registry.compacted, old] {
+            #expect(node.register(":.lost:a", price) == 100_003)
+            #expect(node.register("a", avro("a")) == 100_003)
+        }
+    }
+
+    @Test func `a context needs feature level 4, and there is a limit`() {
+        registry.allowsLevel4 = false
+        #expect(registry.code("POST /subjects/:.plant:b/versions", body(price)) == 42205)
+        #expect(registry.code("PUT /config/:.__GLOBAL:", #"{"compatibility":"NONE"}"#) == 42205)
+        #expect(registry.code("PUT /config/:.:", #"{"compatibility":"NONE"}"#) == nil)
+        #expect(registry.register(":.plant:heat-value", heat) == 1)
+        registry.allowsLevel4 = true
+        registry.append(
+            (3...1_000).map { record(#"{"keytype":"CONTEXT","context":".\#($0)"}"#, "{}") }
+        )
+        #expect(registry.code("POST /subjects/:.more:a/versions", body(price)) == 42205)
+        #expect(registry.register(":.plant:b", price) == 2)
+    }
+
+    @Test func `an alias redirects requests, but not the config`() {
+        registry.ask("PUT /config/oven-value", #"{"alias":":.plant:heat-value"}"#)
+        #expect(registry.served("/subjects/oven-value/versions/1") == heat)
+        #expect(registry.served("/schemas/ids/1?subject=oven-value") == heat)
+        #expect(registry.register("oven-value", avro("degrees", "x")) == 2)
+        #expect(registry.ask("GET /subjects/:.plant:heat-value/versions").text == "[1,2]")
+        #expect(registry.ask("GET /config/oven-value")["alias"] != nil)
+        let listed = registry.ask("GET /schemas?subjectPrefix=oven&aliases=true&latestOnly=true")
+        #expect(listed.arrayValue?.map { $0["aliases"]?.text } == [#"["oven-value"]"#])
+    }
+
+    @Test func `neither a context nor an alias leads past a topic's ACLs`() {
+        registry.ask("PUT /config/mine-value", #"{"alias":"prices-value"}"#)
+        registry.access = RegistryAccess { $0.type == .topic && $0.name == "mine" }
+        for line in [
+            "GET /subjects/:.plant:heat-value/versions", "GET /contexts/.plant/schemas/ids/1",
+            "POST /subjects/:.mine:prices-value/versions", "GET /subjects/mine-value/versions/1",
+            "DELETE /subjects/mine-value", "GET /schemas/ids/1?subject=mine-value",
+            "DELETE /contexts/.mine", "DELETE /config/:.mine:", "DELETE /mode/:.__GLOBAL:",
+        ] {
+            #expect(registry.code(line, body(price)) == 40301, "\(line)")
+        }
+        #expect(registry.register(":.own:mine-key", price) == 1)
+        #expect(registry.ask("GET /contexts").text == #"[".",".own"]"#)
+        #expect(registry.ask("GET /schemas?aliases=true").text == "[]")
+    }
+
+    @Test func `a topic admits the ids of one context, and those of its alias`() {
+        var counts: [SchemaAdmission: Int] = [:]
+        func admits(_ topic: String, in context: String) -> Bool {
+            for (key, change) in registry.core.takeAdmissionChanges() {
+                counts[key, default: 0] += change
+            }
+            let own = SchemaAdmission(.topicValue, topic: topic, context: context, .id(1))
+            return counts[own.following(registry.core.aliases) ?? own] == 1
+        }
+        #expect(admits("heat", in: ".plant") && !admits("heat", in: "."))
+        registry.ask("PUT /config/oven-value", #"{"alias":"prices-value"}"#)
+        #expect(admits("oven", in: "."))
+        registry.ask("DELETE /config/oven-value")
+        #expect(!admits("oven", in: ".") && admits("prices", in: "."))
+    }
+}
