@@ -46,6 +46,7 @@ void TextBounds::add(const pb::io::Tokenizer::Token &token, const pb::io::Tokeni
 
 void Bounds::add(const pb::FileDescriptorProto &file, Origin origin) {
     limit(file.package().size(), 256, "bytes in its package's name");
+    limit(file.dependency_size(), 2000, "imports");
     visit(file, file.package().size(), origin);
     // Each number in an option's value is printed with its field's name. Each message in it takes
     // room for all fields of its type, and an error lists the names of all that are missing.

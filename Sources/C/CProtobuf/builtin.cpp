@@ -86,13 +86,95 @@ constexpr struct {
      "message Variant { bytes metadata = 1; bytes value = 2; }"},
 };
 
+// What descriptor.proto has gained for options since 3.21; it is published under a BSD license.
+constexpr char newer_options[] = R"(
+enum Edition {
+  EDITION_UNKNOWN = 0; EDITION_LEGACY = 900; EDITION_PROTO2 = 998; EDITION_PROTO3 = 999;
+  EDITION_2023 = 1000; EDITION_2024 = 1001; EDITION_2026 = 1002; EDITION_UNSTABLE = 9999;
+  EDITION_MAX = 2147483647;
+}
+message FeatureSet {
+  enum FieldPresence { FIELD_PRESENCE_UNKNOWN = 0; EXPLICIT = 1; IMPLICIT = 2; LEGACY_REQUIRED = 3; }
+  enum EnumType { ENUM_TYPE_UNKNOWN = 0; OPEN = 1; CLOSED = 2; }
+  enum RepeatedFieldEncoding { REPEATED_FIELD_ENCODING_UNKNOWN = 0; PACKED = 1; EXPANDED = 2; }
+  enum Utf8Validation { UTF8_VALIDATION_UNKNOWN = 0; VERIFY = 2; NONE = 3; }
+  enum MessageEncoding { MESSAGE_ENCODING_UNKNOWN = 0; LENGTH_PREFIXED = 1; DELIMITED = 2; }
+  enum JsonFormat { JSON_FORMAT_UNKNOWN = 0; ALLOW = 1; LEGACY_BEST_EFFORT = 2; }
+  optional FieldPresence field_presence = 1; optional EnumType enum_type = 2;
+  optional RepeatedFieldEncoding repeated_field_encoding = 3;
+  optional Utf8Validation utf8_validation = 4; optional MessageEncoding message_encoding = 5;
+  optional JsonFormat json_format = 6; extensions 1000 to 10000;
+}
+message FileOptions { optional FeatureSet features = 50; }
+message MessageOptions {
+  optional bool deprecated_legacy_json_field_conflicts = 11; optional FeatureSet features = 12;
+}
+message FieldOptions {
+  enum OptionRetention { RETENTION_UNKNOWN = 0; RETENTION_RUNTIME = 1; RETENTION_SOURCE = 2; }
+  enum OptionTargetType {
+    TARGET_TYPE_UNKNOWN = 0; TARGET_TYPE_FILE = 1; TARGET_TYPE_EXTENSION_RANGE = 2;
+    TARGET_TYPE_MESSAGE = 3; TARGET_TYPE_FIELD = 4; TARGET_TYPE_ONEOF = 5; TARGET_TYPE_ENUM = 6;
+    TARGET_TYPE_ENUM_ENTRY = 7; TARGET_TYPE_SERVICE = 8; TARGET_TYPE_METHOD = 9;
+  }
+  message EditionDefault { optional Edition edition = 3; optional string value = 2; }
+  message FeatureSupport {
+    optional Edition edition_introduced = 1; optional Edition edition_deprecated = 2;
+    optional string deprecation_warning = 3; optional Edition edition_removed = 4;
+    optional string removal_error = 5;
+  }
+  optional bool debug_redact = 16; optional OptionRetention retention = 17;
+  repeated OptionTargetType targets = 19; repeated EditionDefault edition_defaults = 20;
+  optional FeatureSet features = 21; optional FeatureSupport feature_support = 22;
+}
+message OneofOptions { optional FeatureSet features = 1; }
+message EnumOptions {
+  optional bool deprecated_legacy_json_field_conflicts = 6; optional FeatureSet features = 7;
+}
+message EnumValueOptions {
+  optional FeatureSet features = 2; optional bool debug_redact = 3;
+  optional FieldOptions.FeatureSupport feature_support = 4;
+}
+message ServiceOptions { optional FeatureSet features = 34; }
+message MethodOptions { optional FeatureSet features = 35; }
+message ExtensionRangeOptions {
+  message Declaration {
+    optional int32 number = 1; optional string full_name = 2; optional string type = 3;
+    optional bool reserved = 5; optional bool repeated = 6;
+  }
+  enum VerificationState { DECLARATION = 0; UNVERIFIED = 1; }
+  repeated Declaration declaration = 2; optional VerificationState verification = 3;
+  optional FeatureSet features = 50;
+})";
+
+// The linker encodes options by the definitions in its pool, if it has them, and else by the library's.
+const pb::FileDescriptor &current_descriptor_file() {
+    static const pb::FileDescriptor *built = [] {
+        pb::FileDescriptorProto file, added = parse_text(newer_options);
+        pb::FileDescriptorProto::descriptor()->file()->CopyTo(&file);
+        file.mutable_enum_type()->MergeFrom(added.enum_type());
+        for (const pb::DescriptorProto &type : added.message_type()) {
+            auto *old = pb::FileDescriptorProto::descriptor()->file()->FindMessageTypeByName(type.name());
+            (old ? file.mutable_message_type(old->index()) : file.add_message_type())->MergeFrom(type);
+        }
+        static auto *pool = new pb::DescriptorPool();
+        return pool->BuildFile(file);
+    }();
+    if (!built) throw Refusal{CPROTOBUF_INVALID, "", "this build has a libprotobuf other than 3.21"};
+    return *built;
+}
+
 } // namespace
 
+const pb::Descriptor &current_options(const pb::Descriptor &options) {
+    return *current_descriptor_file().FindMessageTypeByName(options.name());
+}
+
 const pb::FileDescriptor *well_known_file(const std::string &name) {
+    if (name == "google/protobuf/descriptor.proto") return &current_descriptor_file();
     // Naming a type of each file makes the linker take it from the static library.
     for (const pb::Descriptor *type :
-         {pb::Any::descriptor(), pb::Api::descriptor(), pb::FileDescriptorProto::descriptor(),
-          pb::Duration::descriptor(), pb::Empty::descriptor(), pb::FieldMask::descriptor(),
+         {pb::Any::descriptor(), pb::Api::descriptor(), pb::Duration::descriptor(),
+          pb::Empty::descriptor(), pb::FieldMask::descriptor(),
           pb::SourceContext::descriptor(), pb::Struct::descriptor(), pb::Timestamp::descriptor(),
           pb::Type::descriptor(), pb::BoolValue::descriptor()}) {
         if (type->file()->name() == name) return type->file();

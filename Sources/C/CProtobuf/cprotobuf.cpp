@@ -1,97 +1,38 @@
-#include <google/protobuf/compiler/parser.h>
-#include <google/protobuf/io/tokenizer.h>
-#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-
 #include <algorithm>
-#include <map>
 #include <memory>
-#include <optional>
 
 #include "internal.h"
 
 struct cprotobuf_result {
     cprotobuf_status status = CPROTOBUF_OK;
+    bool is_adapted = false;
     std::string parts[CPROTOBUF_ERROR_REASON + 1];
 };
 
 namespace cprotobuf {
-namespace {
 
-// What Confluent's registry calls a schema's own file.
-constexpr char own_name[] = "default";
-constexpr char no_editions[] = "editions are not supported; use syntax = \"proto2\" or \"proto3\"";
+void Errors::AddError(const std::string &file, const std::string &element, const pb::Message *part,
+                      ErrorLocation location, const std::string &reason) {
+    std::string place = element == own_name ? "" : element;
+    if (file != own_name && file != element) place += " of " + file;
+    if (!first) first = Refusal{CPROTOBUF_INVALID, place, reason};
+    lacks_type |= (location == TYPE || location == EXTENDEE || location == INPUT_TYPE ||
+                   location == OUTPUT_TYPE) &&
+                  reason.find("not defined") != std::string::npos;
+    auto *option = part ? pb::DynamicCastToGenerated<pb::UninterpretedOption>(part) : nullptr;
+    if (!option) return;
+    options.insert(option);
+    // Later releases take these as numbers.
+    if (first_wrong_option || option->identifier_value() == "inf" || option->identifier_value() == "nan") return;
+    first_wrong_option = Refusal{CPROTOBUF_INVALID, place, reason};
+}
+
+namespace {
 
 using Files = std::map<std::string, const pb::FileDescriptorProto *>;
 
-class FirstError : public pb::io::ErrorCollector, public pb::DescriptorPool::ErrorCollector {
-public:
-    void AddError(int line, int column, const std::string &reason) override {
-        if (first) return;
-        std::string place = "line " + std::to_string(std::max(line, 0) + 1) + ", column " +
-                            std::to_string(column + 1);
-        first = Refusal{CPROTOBUF_INVALID, place, reason};
-    }
-
-    void AddError(const std::string &file, const std::string &element, const pb::Message *,
-                  ErrorLocation, const std::string &reason) override {
-        if (first) return;
-        std::string place = element == own_name ? "" : element;
-        if (file != own_name && file != element) place += " of " + file;
-        first = Refusal{CPROTOBUF_INVALID, place, reason};
-    }
-
-    void raise() const {
-        if (first) throw *first;
-    }
-
-private:
-    std::optional<Refusal> first;
-};
-
-// Checks the text before the parser sees it. Returns whether an option of Confluent's is used.
-bool scan(const std::string &text) {
-    FirstError errors;
-    pb::io::ArrayInputStream stream(text.data(), static_cast<int>(text.size()));
-    pb::io::Tokenizer tokens(&stream, &errors);
-    TextBounds bounds;
-    bool uses_meta = false;
-    while (tokens.Next()) {
-        const std::string &token = tokens.current().text, &previous = tokens.previous().text;
-        bounds.add(tokens.current(), tokens.previous());
-        if (token == "edition" && previous.empty()) throw Refusal{CPROTOBUF_INVALID, "", no_editions};
-        uses_meta |= token == "confluent" && previous == "(";
-    }
-    errors.raise();
-    return uses_meta;
-}
-
-pb::FileDescriptorProto parse_text(const std::string &text) {
-    bool uses_meta = scan(text);
-    FirstError errors;
-    pb::io::ArrayInputStream stream(text.data(), static_cast<int>(text.size()));
-    pb::io::Tokenizer tokens(&stream, &errors);
-    pb::compiler::Parser parser;
-    parser.RecordErrorsTo(&errors);
-    pb::FileDescriptorProto file;
-    bool parsed = parser.Parse(&tokens, &file);
-    errors.raise();
-    if (!parsed) throw Refusal{CPROTOBUF_INVALID, "", "this is not a .proto file"};
-    // Confluent's registry knows these options without their import, so stored schemas may lack it.
-    const char *meta = "confluent/meta.proto";
-    if (uses_meta && !std::count(file.dependency().begin(), file.dependency().end(), meta)) {
-        file.add_dependency(meta);
-    }
-    return file;
-}
-
-pb::FileDescriptorProto parse_descriptor(const std::string &bytes) {
-    pb::FileDescriptorProto file;
-    if (!file.ParseFromString(bytes)) {
-        throw Refusal{CPROTOBUF_INVALID, "", "this is neither a .proto file nor a descriptor in Base64"};
-    }
-    if (file.syntax() == "editions") throw Refusal{CPROTOBUF_INVALID, "", no_editions};
-    return file;
-}
+// Each attempt finds one wrong option of each definition.
+constexpr int max_attempts = 5;
 
 // One file and its imports, in a pool of their own.
 class Linker {
@@ -100,28 +41,87 @@ public:
         pool->EnforceWeakDependencies(true);
     }
 
-    const pb::FileDescriptor &link(pb::FileDescriptorProto file, Origin origin) {
+    Linked link(pb::FileDescriptorProto file, Origin origin) {
         file.set_name(own_name);
         file.clear_source_code_info();
         bounds.add(file, origin);
+        Needs needs = adapt(file, origin);
+        import_all(file);
+        // Confluent's registry knows these definitions, so its schemas may lack their imports.
+        auto add_import = [&](const std::string &name) {
+            if (std::count(file.dependency().begin(), file.dependency().end(), name)) return;
+            file.add_dependency(name);
+            import(name);
+        };
+        for (const std::string &type : needs.well_known_types) {
+            if (file.package() == "google.protobuf" || pool->FindFileContainingSymbol(type)) continue;
+            auto *other = pb::DescriptorPool::generated_pool()->FindFileContainingSymbol(type);
+            if (other && well_known_file(other->name())) add_import(other->name());
+        }
+        const std::string meta = "confluent/meta.proto";
+        const pb::FileDescriptor *known = pool->FindFileContainingSymbol("confluent.Meta");
+        if (needs.meta && (known ? known->name() == meta : !defines(file, "confluent", "Meta"))) {
+            add_import(meta);
+        }
+        if (needs.newer_options && !pool->FindMessageTypeByName("google.protobuf.FileOptions") &&
+            !defines(file, "google.protobuf", "FileOptions")) {
+            import("google/protobuf/descriptor.proto");
+        }
+        keep_undeclared_as_text(file, *pool);
         return build(file);
     }
 
+    static void copy(const Linked &linked, pb::FileDescriptorProto &file) {
+        linked.file.CopyTo(&file);
+        if (linked.is_relaxed) restore(file);
+    }
+
     pb::FileDescriptorSet imports;
+    // Confluent's registry needs an import only for the types of fields.
+    std::set<std::string> missing_imports;
+    std::optional<Refusal> wrong_option;
+    bool has_relaxed = false;
 
 private:
-    const pb::FileDescriptor &build(const pb::FileDescriptorProto &file) {
+    static bool defines(const pb::FileDescriptorProto &file, const char *package, const char *message) {
+        return file.package() == package &&
+               std::any_of(file.message_type().begin(), file.message_type().end(),
+                           [&](const auto &type) { return type.name() == message; });
+    }
+
+    Linked build(pb::FileDescriptorProto &file) {
+        bool is_relaxed = false;
+        for (int attempt = 1;; attempt++) {
+            Errors errors;
+            // A failed check within the library throws, and leaves a pool that cannot be destroyed.
+            pb::DescriptorPool *building = pool.release();
+            const pb::FileDescriptor *built = building->BuildFileCollectingErrors(file, &errors);
+            pool.reset(building);
+            if (built) {
+                is_built[file.name()] = true;
+                return {*built, is_relaxed};
+            }
+            if (errors.lacks_type && !missing_imports.empty()) {
+                throw Refusal{CPROTOBUF_INVALID, "import " + *missing_imports.begin(),
+                              "no reference has this name; register the file and add a reference to it (" +
+                                  errors.first->reason + ")"};
+            }
+            if (attempt < max_attempts && !errors.options.empty()) {
+                if (!wrong_option) wrong_option = errors.first_wrong_option;
+                keep_as_text(file, errors.options);
+            } else if (attempt < max_attempts && !errors.lacks_type && file.syntax() == "proto3") {
+                // For proto3 alone, the library refuses names such as `time_zone` beside `timezone`.
+                relax(file);
+                has_relaxed = is_relaxed = true;
+            } else {
+                throw errors.first.value_or(Refusal{CPROTOBUF_INVALID, "", "the schema cannot be linked"});
+            }
+        }
+    }
+
+    void import_all(const pb::FileDescriptorProto &file) {
         is_built[file.name()] = false;
         for (const std::string &name : file.dependency()) import(name);
-        FirstError errors;
-        // A failed check within the library throws, and leaves a pool that cannot be destroyed.
-        pb::DescriptorPool *building = pool.release();
-        const pb::FileDescriptor *built = building->BuildFileCollectingErrors(file, &errors);
-        pool.reset(building);
-        errors.raise();
-        if (!built) throw Refusal{CPROTOBUF_INVALID, "", "the schema cannot be linked"};
-        is_built[file.name()] = true;
-        return *built;
     }
 
     void import(const std::string &name) {
@@ -138,12 +138,13 @@ private:
             bounds.add(file, Origin::reference);
         } else if (std::string text = common_file(name); !text.empty()) {
             file = parse_text(text);
-            file.set_name(name);
         } else {
-            throw Refusal{CPROTOBUF_INVALID, "import " + name,
-                          "no reference has this name; register the file and add a reference to it"};
+            missing_imports.insert(name);
         }
-        build(file).CopyTo(imports.add_file());
+        file.set_name(name);
+        import_all(file);
+        Linked linked = build(file);
+        copy(linked, *imports.add_file());
     }
 
     const Files &references;
@@ -152,8 +153,37 @@ private:
     std::unique_ptr<pb::DescriptorPool> pool = std::make_unique<pb::DescriptorPool>();
 };
 
+std::string print_descriptor(const std::string &bytes, const Files &references, const Style &style) {
+    pb::FileDescriptorProto file;
+    if (!file.ParseFromString(bytes)) {
+        throw Refusal{CPROTOBUF_INVALID, "", "this is neither a .proto file nor a descriptor in Base64"};
+    }
+    // As in Confluent's registry. An edition's records are proto2's, but for one feature.
+    bool is_edition = file.syntax() == "editions";
+    if (is_edition) file.clear_syntax();
+    std::string text = print(Linker(references).link(std::move(file), Origin::descriptor), style).text;
+    if (is_edition && text.find("message_encoding: DELIMITED") != std::string::npos) {
+        throw Refusal{CPROTOBUF_INVALID, "",
+                      "features.message_encoding = DELIMITED is not supported; use LENGTH_PREFIXED"};
+    }
+    return text;
+}
+
+Style style_of(size_t max_bytes, cprotobuf_change change, const std::string &tags) {
+    Style style{max_bytes, change};
+    pb::UnknownFieldSet fields;
+    if (!fields.ParseFromString(tags)) throw Refusal{CPROTOBUF_INVALID, "", "the tags cannot be read"};
+    std::vector<std::string> *list = nullptr;
+    for (int at = 0; at < fields.field_count(); at++) {
+        const pb::UnknownField &field = fields.field(at);
+        if (field.number() == 1) list = &style.tags[field.length_delimited()];
+        if (field.number() == 2 && list) list->push_back(field.length_delimited());
+    }
+    return style;
+}
+
 void compile(const std::string &source, bool is_descriptor, const std::string &reference_set,
-             size_t max_bytes, std::string *parts) {
+             const Style &style, cprotobuf_result &result) {
     pb::FileDescriptorSet set;
     if (!set.ParseFromString(reference_set)) {
         throw Refusal{CPROTOBUF_INVALID, "", "the references cannot be read"};
@@ -162,18 +192,29 @@ void compile(const std::string &source, bool is_descriptor, const std::string &r
     for (const pb::FileDescriptorProto &file : set.file()) references.emplace(file.name(), &file);
 
     // Everything derives from the printed text, so that the schema is the same once it is stored.
-    std::string text = print(
-        Linker(references).link(is_descriptor ? parse_descriptor(source) : parse_text(source),
-                                is_descriptor ? Origin::descriptor : Origin::text),
-        false, max_bytes);
+    std::string text = is_descriptor
+                           ? print_descriptor(source, references, style)
+                           : print(Linker(references).link(parse_text(source), Origin::text), style).text;
     Linker linker(references);
-    const pb::FileDescriptor &file = linker.link(parse_text(text), Origin::text);
+    Linked linked = linker.link(parse_text(text), Origin::text);
+    Printed normalized = print(linked, {style.max_bytes, CPROTOBUF_UNCHANGED, {}, true});
     pb::FileDescriptorProto descriptor;
-    file.CopyTo(&descriptor);
-    parts[CPROTOBUF_TEXT] = text;
-    parts[CPROTOBUF_NORMALIZED_TEXT] = print(file, true, max_bytes);
+    Linker::copy(linked, descriptor);
+    clean(descriptor, linker.missing_imports);
+    std::string *parts = result.parts;
+    parts[CPROTOBUF_TEXT] = style.tags.empty() ? text : print(linked, {style.max_bytes}).text;
+    parts[CPROTOBUF_NORMALIZED_TEXT] = normalized.text;
     parts[CPROTOBUF_DESCRIPTOR] = descriptor.SerializeAsString();
     parts[CPROTOBUF_IMPORTS] = linker.imports.SerializeAsString();
+    if (!normalized.unwritten.empty()) {
+        move_last(descriptor, normalized.unwritten);
+        parts[CPROTOBUF_WRITTEN_FIRST] = descriptor.SerializeAsString();
+    }
+    if (linker.wrong_option) {
+        parts[CPROTOBUF_ERROR_PLACE] = linker.wrong_option->place;
+        parts[CPROTOBUF_ERROR_REASON] = linker.wrong_option->reason;
+    }
+    result.is_adapted = normalized.has_newer_options || linker.has_relaxed || !linker.missing_imports.empty();
 }
 
 } // namespace
@@ -181,14 +222,16 @@ void compile(const std::string &source, bool is_descriptor, const std::string &r
 
 cprotobuf_result *cprotobuf_compile(const uint8_t *source, size_t source_count, bool is_descriptor,
                                     const uint8_t *references, size_t references_count,
+                                    cprotobuf_change change, const uint8_t *tags, size_t tags_count,
                                     size_t max_text_bytes) try {
     // The library would copy parts of users' schemas to standard error.
     [[maybe_unused]] static auto *silenced = google::protobuf::SetLogHandler(nullptr);
     auto result = std::make_unique<cprotobuf_result>();
     try {
         cprotobuf::compile(std::string(source, source + source_count), is_descriptor,
-                           std::string(references, references + references_count), max_text_bytes,
-                           result->parts);
+                           std::string(references, references + references_count),
+                           cprotobuf::style_of(max_text_bytes, change, std::string(tags, tags + tags_count)),
+                           *result);
     } catch (const cprotobuf::Refusal &refusal) {
         result->status = refusal.status;
         result->parts[CPROTOBUF_ERROR_PLACE] = refusal.place;
@@ -205,6 +248,8 @@ cprotobuf_result *cprotobuf_compile(const uint8_t *source, size_t source_count, 
 void cprotobuf_free(cprotobuf_result *result) { delete result; }
 
 cprotobuf_status cprotobuf_status_of(const cprotobuf_result *result) { return result->status; }
+
+bool cprotobuf_is_adapted(const cprotobuf_result *result) { return result->is_adapted; }
 
 const void *cprotobuf_part_of(const cprotobuf_result *result, cprotobuf_part part, size_t *count) {
     *count = result->parts[part].size();

@@ -18,8 +18,6 @@ using Field = pb::FieldDescriptor;
 using Fields = std::vector<const Field *>;
 using Strings = std::vector<std::string>;
 
-std::string quoted(const std::string &text) { return '"' + pb::CEscape(text) + '"'; }
-
 std::string bracketed(const Strings &options) {
     return options.empty() ? "" : " [" + pb::Join(options, ", ") + "]";
 }
@@ -29,24 +27,11 @@ std::string range(int64_t first, int64_t last, int64_t max) {
     return std::to_string(first) + " to " + (last == max ? "max" : std::to_string(last));
 }
 
-std::string default_json_name(const std::string &name) {
-    std::string result;
-    for (size_t at = 0; at < name.size(); at++) {
-        if (name[at] == '_') continue;
-        result += at > 0 && name[at - 1] == '_' ? pb::ascii_toupper(name[at]) : name[at];
+class StringPrinter : public pb::TextFormat::FastFieldValuePrinter {
+    void PrintString(const std::string &text, pb::TextFormat::BaseTextGenerator *out) const override {
+        out->PrintString(quoted(text));
     }
-    return result;
-}
-
-std::string type_name(const Field &field) {
-    if (field.message_type()) return "." + field.message_type()->full_name();
-    if (field.enum_type()) return "." + field.enum_type()->full_name();
-    return field.type_name();
-}
-
-bool declares_message(const Field &field) {
-    return field.is_map() || field.type() == Field::TYPE_GROUP;
-}
+};
 
 template <typename Owner, typename Item>
 std::vector<const Item *> all(const Owner &owner, int count, const Item *(Owner::*at)(int) const) {
@@ -58,15 +43,6 @@ std::vector<const Item *> all(const Owner &owner, int count, const Item *(Owner:
 // The messages of a file or a message. Those that a map or a group declares may swap places with
 // each other; every other one keeps its index.
 struct Scope {
-    Scope(std::vector<const pb::Descriptor *> messages, const Fields &fields, const Fields &extensions)
-        : messages(std::move(messages)) {
-        for (const Fields *list : {&fields, &extensions}) {
-            for (const Field *field : *list) {
-                if (declares_message(*field)) declared.insert(field->message_type());
-            }
-        }
-    }
-
     bool next_is_declared() const { return next < messages.size() && declared.count(messages[next]); }
 
     std::vector<const pb::Descriptor *> messages;
@@ -76,33 +52,93 @@ struct Scope {
 
 class Printer {
 public:
-    Printer(const pb::FileDescriptor &file, bool normalize, size_t max_bytes)
-        : file(file), normalize(normalize), max_bytes(max_bytes) {
+    Printer(const Linked &linked, const Style &style)
+        : file(linked.file), is_relaxed(linked.is_relaxed), style(style) {
         values.SetSingleLineMode(true);
         values.SetHideUnknownFields(true);
+        values.SetDefaultFieldValuePrinter(new StringPrinter());
     }
 
-    std::string print() {
-        line("syntax = " + quoted(file.SyntaxName(file.syntax())) + ";");
+    Printed print() {
+        line("syntax = " + quoted(is_relaxed ? "proto3" : file.SyntaxName(file.syntax())) + ";");
         if (!file.package().empty()) line("package " + file.package() + ";");
         separate();
         imports();
         separate();
         option_lines(file.options(), file.package());
-        Fields added = all(file, file.extension_count(), &pb::FileDescriptor::extension);
-        Scope scope(all(file, file.message_type_count(), &pb::FileDescriptor::message_type), {}, added);
+        Fields added = extensions(file);
+        Scope scope = scope_of(all(file, file.message_type_count(), &pb::FileDescriptor::message_type), {}, added);
         definitions(file, added, scope);
-        return out;
+        printed.text = std::move(out);
+        return printed;
     }
 
 private:
+    bool has_extensions() const { return style.change != CPROTOBUF_NO_EXTENSIONS; }
+
+    template <typename Owner> Fields extensions(const Owner &owner) const {
+        return all(owner, has_extensions() ? owner.extension_count() : 0, &Owner::extension);
+    }
+
+    bool is_inline_map(const Field &field) const {
+        bool keeps_entries = style.change == CPROTOBUF_UNCHANGED || style.change == CPROTOBUF_NO_EXTENSIONS;
+        return field.is_map() &&
+               (!keeps_entries || marks(field.message_type()->options(), written_entry).empty());
+    }
+
+    bool is_optional(const Field &field) const {
+        return is_relaxed ? !marks(field.options(), relaxed_optional).empty() : field.has_optional_keyword();
+    }
+
+    bool declares_message(const Field &field) const {
+        return is_inline_map(field) || field.type() == Field::TYPE_GROUP;
+    }
+
+    Scope scope_of(std::vector<const pb::Descriptor *> messages, const Fields &fields, const Fields &added) {
+        std::set<const pb::Descriptor *> declared;
+        for (const Fields *list : {&fields, &added}) {
+            for (const Field *field : *list) {
+                if (declares_message(*field)) declared.insert(field->message_type());
+            }
+        }
+        if (style.change == CPROTOBUF_MAPS_FIRST) {
+            move_first(messages.begin(), messages.end(),
+                       [&](auto *one) { return declared.count(one) && one->options().map_entry(); });
+        }
+        bool precedes_written = false;
+        for (auto one = messages.rbegin(); one != messages.rend(); one++) {
+            precedes_written |= !declared.count(*one);
+            if (precedes_written && declared.count(*one)) printed.unwritten.insert((*one)->full_name());
+        }
+        return {std::move(messages), std::move(declared)};
+    }
+
+    template <typename Type> std::string name_of(const Type &type) {
+        printed.has_newer_options |= type.file() != &file &&
+                                     type.file()->name() == "google/protobuf/descriptor.proto" &&
+                                     !pb::DescriptorPool::generated_pool()->FindFileContainingSymbol(type.full_name());
+        return "." + type.full_name();
+    }
+
+    std::string type_name(const Field &field) {
+        if (field.message_type()) return name_of(*field.message_type());
+        return field.enum_type() ? name_of(*field.enum_type()) : field.type_name();
+    }
+
+    // The rules of proto3 that every parser has.
+    void require_proto2(bool is_used, const std::string &place) const {
+        if (!is_relaxed || !is_used) return;
+        throw Refusal{CPROTOBUF_INVALID, place,
+                      "proto3 has no required fields, defaults, groups or extension ranges"};
+    }
+
     void line(const std::string &text) {
         if (wants_blank_line) out += '\n';
         wants_blank_line = false;
         out.append(2 * depth, ' ').append(text) += '\n';
-        if (out.size() <= max_bytes) return;
+        if (out.size() <= style.max_bytes) return;
         throw Refusal{CPROTOBUF_TOO_LARGE, "",
-                      "the schema has more than " + std::to_string(max_bytes) + " bytes when printed"};
+                      "the schema has more than " + std::to_string(style.max_bytes) + " bytes when printed"};
     }
 
     void separate() { wants_blank_line = out.size() < 2 || out[out.size() - 2] != '{'; }
@@ -126,7 +162,7 @@ private:
             auto is_in = [&](auto &files) { return std::count(files.begin(), files.end(), other); };
             list.emplace_back(other->name(), is_in(shared) ? "public " : is_in(weak) ? "weak " : "");
         }
-        if (normalize) std::sort(list.begin(), list.end());
+        if (style.normalize) std::sort(list.begin(), list.end());
         for (auto &[name, kind] : list) line("import " + kind + quoted(name) + ";");
     }
 
@@ -143,36 +179,77 @@ private:
         return "(" + option.full_name() + ")";
     }
 
-    void add_options(const pb::Message &set, bool custom, const std::string &scope, Strings &list) {
-        Fields fields;
-        set.GetReflection()->ListFields(set, &fields);
-        for (const Field *option : fields) {
-            if (option->is_extension() != custom) continue;
-            std::string name = option_name(*option, scope);
-            int count = option->is_repeated() ? set.GetReflection()->FieldSize(set, option) : 1;
-            for (int index = 0; index < count; index++) {
-                std::string value;
-                values.PrintFieldValueToString(set, option, option->is_repeated() ? index : -1, &value);
-                list.push_back(name + " = " + (option->message_type() ? "{ " + value + "}" : value));
-            }
+    void add_option(const pb::Message &set, const Field &option, const std::string &scope, Strings &list) {
+        std::string name = option_name(option, scope);
+        int count = option.is_repeated() ? set.GetReflection()->FieldSize(set, &option) : 1;
+        for (int index = 0; index < count; index++) {
+            std::string value;
+            values.PrintFieldValueToString(set, &option, option.is_repeated() ? index : -1, &value);
+            list.push_back(name + " = " + (option.message_type() ? "{ " + value + "}" : value));
         }
     }
 
-    // In the order of their numbers. Custom options are unknown fields until the pool reads them.
-    Strings options(const pb::Message &set, const std::string &scope, Strings list = {}) {
-        add_options(set, false, scope, list);
-        if (set.GetReflection()->GetUnknownFields(set).empty()) return list;
+    static Fields fields_of(const pb::Message &set) {
+        Fields fields;
+        set.GetReflection()->ListFields(set, &fields);
+        return fields;
+    }
+
+    // Custom and newer options are unknown fields until they are read by the pool's definitions.
+    std::unique_ptr<pb::Message> with_unknown_read(const pb::Message &set, const std::string &scope) {
         auto *type = file.pool()->FindMessageTypeByName(set.GetDescriptor()->full_name());
-        if (!type) return list;
-        std::unique_ptr<pb::Message> custom(factory.GetPrototype(type)->New());
+        if (!type || set.GetReflection()->GetUnknownFields(set).empty()) return nullptr;
+        std::unique_ptr<pb::Message> read(factory.GetPrototype(type)->New());
         std::string bytes = set.SerializePartialAsString();
         pb::io::CodedInputStream input(reinterpret_cast<const uint8_t *>(bytes.data()),
                                        static_cast<int>(bytes.size()));
         input.SetExtensionRegistry(file.pool(), &factory);
-        if (!custom->ParsePartialFromCodedStream(&input)) {
-            throw Refusal{CPROTOBUF_INVALID, scope, "a custom option has an invalid value"};
+        if (read->ParsePartialFromCodedStream(&input)) return read;
+        throw Refusal{CPROTOBUF_INVALID, scope, "a custom option has an invalid value"};
+    }
+
+    void remove_tags(pb::Message &set, const std::string &meta_name) {
+        for (const Field *option : fields_of(set)) {
+            if (option->full_name() != meta_name || !option->message_type() || option->is_repeated()) continue;
+            pb::Message &meta = *set.GetReflection()->MutableMessage(&set, option, &factory);
+            const Field *tags = option->message_type()->FindFieldByName("tags");
+            if (tags) meta.GetReflection()->ClearField(&meta, tags);
+            if (fields_of(meta).empty()) set.GetReflection()->ClearField(&set, option);
         }
-        add_options(*custom, true, scope, list);
+    }
+
+    // The library's own, then the others in the order of their numbers, then those that are only text.
+    Strings options(const pb::Message &set, const std::string &scope, Strings list = {}) {
+        const pb::Descriptor &type = *set.GetDescriptor();
+        for (const Field *option : fields_of(set)) {
+            if (!option->is_extension()) add_option(set, *option, scope, list);
+        }
+        // A range of extensions has the scope of its message.
+        auto tags = &type == pb::ExtensionRangeOptions::descriptor() ? style.tags.end() : style.tags.find(scope);
+        if (auto read = with_unknown_read(set, scope)) {
+            if (tags != style.tags.end()) remove_tags(*read, meta_option(type));
+            for (const Field *option : fields_of(*read)) {
+                if (!option->is_extension()) {
+                    if (type.FindFieldByNumber(option->number())) continue;
+                    if (style.change == CPROTOBUF_INLINE_MAPS_OLD_OPTIONS) continue;
+                    printed.has_newer_options = true;
+                } else if (!has_extensions() && !pb::HasPrefixString(option->full_name(), "confluent.")) {
+                    continue;
+                }
+                add_option(*read, *option, scope, list);
+            }
+        }
+        for (const std::string &option : marks(set, option_as_text)) {
+            printed.has_newer_options = true;
+            if (has_extensions() || option[0] != '(' || pb::HasPrefixString(option, "(confluent.")) {
+                list.push_back(option);
+            }
+        }
+        if (tags != style.tags.end() && !tags->second.empty()) {
+            std::string value;
+            for (const std::string &tag : tags->second) value += " tags: " + quoted(tag);
+            list.push_back("(." + meta_option(type) + ") = {" + value + " }");
+        }
         return list;
     }
 
@@ -181,7 +258,7 @@ private:
     }
 
     template <typename Item, typename Key> void order(std::vector<Item> &items, Key key, size_t keep = 0) {
-        if (!normalize) return;
+        if (!style.normalize) return;
         // Equal keys keep their order: of an enum's aliases, the first is the one that is shown.
         std::multimap<decltype(key(items[0])), Item> sorted;
         for (size_t at = keep; at < items.size(); at++) sorted.emplace(key(items[at]), items[at]);
@@ -210,7 +287,7 @@ private:
 
     void fields(const Fields &list, Scope &scope, const std::string &block = "",
                 const pb::OneofDescriptor *oneof = nullptr) {
-        if (std::any_of(list.begin(), list.end(), [](auto *one) { return declares_message(*one); })) {
+        if (std::any_of(list.begin(), list.end(), [&](auto *one) { return declares_message(*one); })) {
             messages_before_declared(scope);
         }
         if (!block.empty()) open(block);
@@ -229,6 +306,8 @@ private:
             }
             scope.next++;
         }
+        require_proto2(field.is_required() || field.has_default_value() || field.type() == Field::TYPE_GROUP,
+                       field.full_name());
         Strings own;
         if (field.has_default_value()) {
             pb::FieldDescriptorProto proto;
@@ -244,11 +323,11 @@ private:
         }
         std::string tail = " = " + std::to_string(field.number()) +
                            bracketed(options(field.options(), field.full_name(), own));
-        std::string label = field.is_repeated()            ? "repeated "
-                            : field.is_required()          ? "required "
-                            : field.has_optional_keyword() ? "optional "
-                                                           : "";
-        if (field.is_map()) {
+        std::string label = field.is_repeated()   ? "repeated "
+                            : field.is_required() ? "required "
+                            : is_optional(field)  ? "optional "
+                                                  : "";
+        if (is_inline_map(field)) {
             line("map<" + type_name(*type->field(0)) + ", " + type_name(*type->field(1)) + "> " +
                  field.name() + tail + ";");
         } else if (field.type() == Field::TYPE_GROUP) {
@@ -261,24 +340,25 @@ private:
     void message(const std::string &head, const pb::Descriptor &type) {
         auto number = [](const Field *one) { return one->number(); };
         Fields own = all(type, type.field_count(), &pb::Descriptor::field);
-        Fields added = all(type, type.extension_count(), &pb::Descriptor::extension);
-        Scope scope(all(type, type.nested_type_count(), &pb::Descriptor::nested_type), own, added);
+        Fields added = extensions(type);
+        Scope scope = scope_of(all(type, type.nested_type_count(), &pb::Descriptor::nested_type), own, added);
+        require_proto2(type.extension_range_count() > 0, type.full_name());
         open(head);
         option_lines(type.options(), type.full_name());
         reserved(type, 1, Field::kMaxNumber);
         order(own, number);
-        std::set<const pb::OneofDescriptor *> printed;
+        std::set<const pb::OneofDescriptor *> oneofs;
         for (const Field *one : own) {
             const pb::OneofDescriptor *oneof = one->real_containing_oneof();
-            if (!oneof) {
+            if (!oneof || is_optional(*one)) {
                 fields({one}, scope);
-            } else if (printed.insert(oneof).second) {
+            } else if (oneofs.insert(oneof).second) {
                 Fields members = all(*oneof, oneof->field_count(), &pb::OneofDescriptor::field);
                 order(members, number);
                 fields(members, scope, "oneof " + oneof->name(), oneof);
             }
         }
-        auto ranges = all(type, type.extension_range_count(), &pb::Descriptor::extension_range);
+        auto ranges = all(type, has_extensions() ? type.extension_range_count() : 0, &pb::Descriptor::extension_range);
         order(ranges, [](auto *one) { return one->start; });
         int64_t max = type.options().message_set_wire_format() ? INT32_MAX - 1 : Field::kMaxNumber;
         for (auto *one : ranges) {
@@ -292,7 +372,7 @@ private:
     template <typename Owner> void definitions(const Owner &owner, const Fields &added, Scope &scope) {
         if (scope.declared.empty()) messages_before_declared(scope);
         for (const Field *one : added) {
-            fields({one}, scope, "extend ." + one->containing_type()->full_name());
+            fields({one}, scope, "extend " + name_of(*one->containing_type()));
         }
         messages_before_declared(scope);
         for (auto *type : all(owner, owner.enum_type_count(), &Owner::enum_type)) enumeration(*type);
@@ -339,8 +419,9 @@ private:
     }
 
     const pb::FileDescriptor &file;
-    const bool normalize;
-    const size_t max_bytes;
+    const bool is_relaxed;
+    const Style &style;
+    Printed printed;
     pb::DynamicMessageFactory factory;
     pb::TextFormat::Printer values;
     std::string out;
@@ -350,8 +431,26 @@ private:
 
 } // namespace
 
-std::string print(const pb::FileDescriptor &file, bool normalize, size_t max_bytes) {
-    return Printer(file, normalize, max_bytes).print();
+Printed print(const Linked &linked, const Style &style) { return Printer(linked, style).print(); }
+
+// Confluent's parser takes each escaped byte as a character, so UTF-8 stays as it is. The exception is
+// a long run without ASCII: Swift compares a run of combining marks in quadratic time.
+std::string quoted(const std::string &text) {
+    size_t run = 0;
+    bool is_plain = std::all_of(text.begin(), text.end(), [&](char byte) {
+        return (run = byte & 0x80 ? run + 1 : 0) <= 400;
+    });
+    is_plain = is_plain && pb::internal::IsStructurallyValidUTF8(text);
+    return '"' + (is_plain ? pb::strings::Utf8SafeCEscape(text) : pb::CEscape(text)) + '"';
+}
+
+std::string default_json_name(const std::string &name) {
+    std::string result;
+    for (size_t at = 0; at < name.size(); at++) {
+        if (name[at] == '_') continue;
+        result += at > 0 && name[at - 1] == '_' ? pb::ascii_toupper(name[at]) : name[at];
+    }
+    return result;
 }
 
 } // namespace cprotobuf

@@ -276,20 +276,14 @@ struct AvroEncoder {
         guard let value = Real(digits), value.isFinite else { return nil }
         // Every reader rounds a default.
         guard source == .document else { return value }
-        let wide = Double(value)
-        if digits == wide.description { return value }
-        let number = DecimalNumber(digits)
-        if number == DecimalNumber(wide.description) { return value }
-        if let whole = Int128(exactly: wide), whole == number.scaled(by: 0) { return value }
-        // An exponent marks a number as approximate, and so does a point in its shortest form.
-        let isApproximate =
-            digits.utf8.contains { $0 | 0x20 == UInt8(ascii: "e") }
-            || digits.utf8.contains(UInt8(ascii: ".")) && number == DecimalNumber(value.description)
-        let losesUnits = value.ulp > 1 && !isApproximate
-        guard !losesUnits, !value.isZero else {
-            throw .data("a \(type.rawValue) cannot hold \(excerpt(digits)); the nearest is \(wide)")
+        switch Rounding(of: digits, to: value) {
+        case .exact: break
+        case .fraction: loss = max(loss, type == .float ? .roundedToFloat : .roundedToDouble)
+        case .unacceptable:
+            throw .data(
+                "a \(type.rawValue) cannot hold \(excerpt(digits)); the nearest is \(Double(value))"
+            )
         }
-        loss = max(loss, type == .float ? .roundedToFloat : .roundedToDouble)
         return value
     }
 

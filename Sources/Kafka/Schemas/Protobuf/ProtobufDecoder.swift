@@ -18,6 +18,7 @@ struct ProtobufDecoder {
     private let types: ProtobufTypes
     private var budget: Budget
     private(set) var json = ""
+    private(set) var omittedFields = 0
 
     init(types: ProtobufTypes, limits: SchemaLimits) {
         self.types = types
@@ -75,7 +76,10 @@ struct ProtobufDecoder {
                 try budget.spend()
                 // A group's bytes are scanned again at each level.
                 if case .group(let bytes) = next.value { try budget.spend(bytes.count / 16) }
-                guard let field = message.fields[next.number] else { continue }
+                guard let field = message.fields[next.number] else {
+                    omittedFields += 1
+                    continue
+                }
                 switch (next.value, field.kind.wireType) {
                 case (.varint(let bits), .varint), (.fixed64(let bits), .fixed64):
                     values[field.number, default: []].append(.bits(bits))
@@ -85,7 +89,9 @@ struct ProtobufDecoder {
                     values[field.number, default: []].append(.bytes(bytes))
                 case (.bytes(let bytes), let type) where field.isRepeated && field.kind.isNumeric:
                     try unpack(bytes, type, into: &values[field.number, default: []])
-                default: continue
+                default:
+                    omittedFields += 1
+                    continue
                 }
                 if let oneof = field.oneof,
                     let earlier = chosen.updateValue(field.number, forKey: oneof),
@@ -97,6 +103,13 @@ struct ProtobufDecoder {
         }
         if let missing = message.required.first(where: { values[$0.number] == nil }) {
             throw .data("the required field \(missing.name) is missing")
+        }
+        // The encoder refuses Base64 that looks like a number. Such bytes are negative, so one more
+        // byte of ones keeps their value.
+        if message.isDecimal, let bytes = values[1]?.last?.bytes.array,
+            isDigits(Base64.standard.encode(bytes))
+        {
+            values[1] = [.bytes(ByteSlice([0xff] + bytes))]
         }
         return values
     }

@@ -70,20 +70,24 @@ struct ProtobufEncoder {
         depth: Int
     ) throws(SchemaError) -> [UInt8] {
         var given: [UInt32: (field: ProtobufMember, value: ExactJSON)] = [:]
+        var named: Set<UInt32> = []
         var chosen: [String: String] = [:]
         for (name, value) in members {
-            guard let number = message.numbers[PropertyName(name)],
-                let field = message.fields[number]
-            else {
-                throw .data("\(message.name) has no field \(excerpt(name))")
+            let field = try message.field(named: name)
+            guard named.insert(field.number).inserted else {
+                throw .data("the field \(field.name) is given under both of its names")
+            }
+            if message.isDecimal, field.number == 1, value.stringValue.map(isDigits) == true {
+                let reason =
+                    "\(value.summary) would be read as Base64; give the unscaled number's bytes, "
+                    + "big-endian in two's complement, such as \"BOI=\" for 1250"
+                throw .data(reason, at: "/\(field.name)")
             }
             let takesNull = [WellKnownType.nullEnum, "google.protobuf.Value"].contains(
                 field.typeName
             )
             if value.isNull, field.isRepeated || !takesNull { continue }
-            guard given.updateValue((field, value), forKey: number) == nil else {
-                throw .data("the field \(field.name) is given under both of its names")
-            }
+            given[field.number] = (field, value)
             if let oneof = field.oneof, let other = chosen.updateValue(field.name, forKey: oneof) {
                 throw .data("\(other) and \(field.name) are both in the oneof \(oneof); give one")
             }
@@ -141,11 +145,15 @@ struct ProtobufEncoder {
         }
         if let (key, value) = types.entry(of: field) {
             guard let members = json.members else { throw mismatch(json, "an object") }
+            var keys: Set<[UInt8]> = []
             for (name, item) in members {
                 var entry: [UInt8] = []
                 let flag = key.kind == .bool ? Bool(name).map(ExactJSON.bool) : nil
-                do {
+                do throws(SchemaError) {
                     try append(one: flag ?? .string(name), as: key, to: &entry, depth: depth)
+                    guard keys.insert(entry).inserted else {
+                        throw .data("the map has this key already, in another spelling")
+                    }
                     try append(one: item, as: value, to: &entry, depth: depth + 1)
                 } catch {
                     throw error.within(name)
@@ -258,7 +266,17 @@ struct ProtobufEncoder {
         case .string("Infinity"): return .infinity
         case .string("-Infinity"): return -.infinity
         case .number(let digits), .string(let digits):
-            if let number = T(digits), number.isFinite { return number }
+            // Swift also reads hexadecimal numbers.
+            guard !digits.utf8.contains(where: { $0 | 0x20 == UInt8(ascii: "x") }),
+                let number = T(digits), number.isFinite
+            else { break }
+            guard Rounding(of: digits, to: number) != .unacceptable else {
+                let type = T.self == Float.self ? "float" : "double"
+                throw .data(
+                    "a \(type) cannot hold \(excerpt(digits)); the nearest is \(Double(number))"
+                )
+            }
+            return number
         default: break
         }
         throw mismatch(json, "a number that the field's type holds")

@@ -24,7 +24,7 @@ struct ProtobufRisks {
         for field in read.sortedFields {
             try budget.spend(reading: field.name)
             let old = written.fields[field.number]
-            if let number = written.numbers[PropertyName(field.name)], number != field.number,
+            if let number = written.byName[PropertyName(field.name)], number != field.number,
                 written.fields[number]?.name == field.name
             {
                 report(

@@ -7,11 +7,26 @@ import ProtobufWire
 ///
 /// libprotobuf parses, links and prints it; nothing of the library's is kept.
 struct ProtobufSchema: SchemaFormat {
+    /// Ends a text with two counts of its messages, unless release 0.3.0 stored it.
+    ///
+    /// That release counted every type, and its records must keep their meaning.
+    static let countsWrittenMessages =
+        "\n// Message indexes do not count the types that maps and groups declare.\n"
+
     let text: String
-    let normalizedText: String
-    /// A `FileDescriptorProto`.
+    let canonicalForm: String
+    let isFromDescriptor: Bool
+    let needsLevel4: Bool
+    let wrongOption: SchemaError?
+    let indexes: ProtobufIndexes
+    /// Empty, or `countsWrittenMessages`.
+    private let footer: String
+    /// A `FileDescriptorProto`, with the messages in the order of their indexes.
     private let descriptor: [UInt8]
+    private let references: [SchemaReference]
     private let types: ProtobufTypes
+    /// The fields of the top-level messages that are in no oneof.
+    private let topLevelFields: Set<PropertyName>
 
     /// `text` is a `.proto` file, or its descriptor in Base64.
     init(text: String, references: [SchemaReference], limits: SchemaLimits) throws(SchemaError) {
@@ -20,42 +35,58 @@ struct ProtobufSchema: SchemaFormat {
         )
         guard !digits.isEmpty else { throw .schema("the schema is empty") }
         let given = Base64.standard.decode(digits)
-        let source = given ?? Array(text.utf8)
-        let files = Self.descriptorSet(of: references)
-        guard
-            let result = cprotobuf_compile(
-                source,
-                source.count,
-                given != nil,
-                files,
-                files.count,
-                limits.schemaBytes
-            )
-        else { throw .limit("there is not enough memory to parse the schema") }
-        defer { cprotobuf_free(result) }
-        func bytes(_ part: cprotobuf_part) -> [UInt8] {
-            var count = 0
-            let start = cprotobuf_part_of(result, part, &count)
-            return Array(UnsafeRawBufferPointer(start: start, count: count))
-        }
-        func string(_ part: cprotobuf_part) -> String {
-            String(decoding: bytes(part), as: UTF8.self)
-        }
-        guard cprotobuf_status_of(result) == CPROTOBUF_OK else {
-            let reason = String(decoding: bytes(CPROTOBUF_ERROR_REASON).prefix(500), as: UTF8.self)
-            if cprotobuf_status_of(result) == CPROTOBUF_TOO_LARGE { throw .limit(reason) }
-            throw .schema(reason, at: excerpt(string(CPROTOBUF_ERROR_PLACE)))
-        }
-        self.text = string(CPROTOBUF_TEXT)
-        normalizedText = string(CPROTOBUF_NORMALIZED_TEXT)
-        descriptor = bytes(CPROTOBUF_DESCRIPTOR)
+        let compiled = try ProtobufCompilation(
+            given ?? Array(text.utf8),
+            isDescriptor: given != nil,
+            references: Self.descriptorSet(of: references),
+            limits: limits
+        )
+        let countsAll =
+            compiled.writtenFirst.isEmpty || given != nil
+            || Self.escaped(text) == Self.escaped(compiled.text)
+        footer = countsAll ? "" : Self.countsWrittenMessages
+        self.text = compiled.text + footer
+        self.references = references
+        canonicalForm = compiled.normalizedText
+        isFromDescriptor = given != nil
+        needsLevel4 = compiled.isAdapted || references.contains { $0.schema.needsLevel4 }
+        wrongOption = compiled.wrongOption
+        descriptor = countsAll ? compiled.descriptor : compiled.writtenFirst
+        let other = countsAll ? compiled.writtenFirst : compiled.descriptor
         do {
-            types = try ProtobufTypes(
-                file: ByteSlice(descriptor),
-                imports: ByteSlice(bytes(CPROTOBUF_IMPORTS))
-            )
+            let file = try DescriptorElement(ByteSlice(descriptor))
+            let imports = try DescriptorElement(ByteSlice(compiled.imports)).children(1)
+            types = try ProtobufTypes(file: file, imports: imports)
+            let name = file.soleExport
+            let exported = name.flatMap { name in imports.first { $0.string(1) == name } }
+            if let exported, let known = references.first(where: { $0.name == name }),
+                let schema = known.schema.parsed as? Self, !exported.strings(4).isEmpty,
+                schema.recordName.map(types.messages.keys.contains) == true
+            {
+                indexes = schema.indexes
+            } else {
+                indexes = try ProtobufIndexes(
+                    exported ?? file,
+                    otherCount: other.isEmpty ? nil : DescriptorElement(ByteSlice(other))
+                )
+            }
+            var names: Set<PropertyName> = []
+            for message in try (exported ?? file).children(4) {
+                for field in try message.children(2)
+                where field.number(9) == nil || field.number(17) == 1 {
+                    names.insert(PropertyName(field.string(1)))
+                }
+            }
+            topLevelFields = names
         } catch {
             throw .schema("its descriptor cannot be read: \(error)")
+        }
+    }
+
+    /// As release 0.3.0 printed strings.
+    private static func escaped(_ text: String) -> [UInt8] {
+        text.utf8.reduce(into: []) {
+            if $1 < 0x80 { $0.append($1) } else { $0 += "\\\(String($1, radix: 8))".utf8 }
         }
     }
 
@@ -70,9 +101,59 @@ struct ProtobufSchema: SchemaFormat {
         return set
     }
 
+    func compiled(
+        with change: cprotobuf_change,
+        tags: [String: [String]] = [:],
+        limits: SchemaLimits
+    ) throws(SchemaError) -> ProtobufCompilation {
+        try ProtobufCompilation(
+            Array(text.utf8),
+            references: Self.descriptorSet(of: references),
+            change: change,
+            tags: tags,
+            limits: limits
+        )
+    }
+
+    var normalizedText: String { canonicalForm + footer }
+
     var serializedText: String { Base64.standard.encode(descriptor) }
 
-    var recordName: String? { types.topLevel.first }
+    var recordName: String? { indexes.first }
+
+    var hasMapBesideMessage: Bool {
+        types.messages.values.contains { message in
+            let areEntries = message.nested.map { types.messages[$0]?.isMapEntry }
+            return message.indexes != nil && areEntries.contains(true) && areEntries.contains(false)
+        }
+    }
+
+    func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String {
+        switch format {
+        case .resolved: text
+        case .serialized: serializedText
+        case .ignoreExtensions:
+            try compiled(with: CPROTOBUF_NO_EXTENSIONS, limits: limits).text + footer
+        }
+    }
+
+    func validate(limits: SchemaLimits) throws(SchemaError) {
+        if let wrongOption { throw wrongOption }
+    }
+
+    func hasTopLevelField(_ name: String) -> Bool { topLevelFields.contains(PropertyName(name)) }
+
+    func taggedEntities(limits: SchemaLimits) throws(SchemaError) -> [TaggedEntity] {
+        try ProtobufTags(descriptor: descriptor).tagged
+    }
+
+    func text(after changes: [TagChange], limits: SchemaLimits) throws(SchemaError) -> String {
+        let tags = try ProtobufTags(descriptor: descriptor).tags(after: changes, limits: limits)
+        let changed = try compiled(with: CPROTOBUF_UNCHANGED, tags: tags, limits: limits)
+        // Tags that are kept only as text would not change.
+        if let wrong = changed.wrongOption, wrong.reason.contains("confluent.") { throw wrong }
+        return changed.text + footer
+    }
 
     func incompatibilities(
         reading writer: Self,
@@ -89,39 +170,28 @@ struct ProtobufSchema: SchemaFormat {
         return try comparison.risks()
     }
 
+    /// Of two messages that the indexes may select, the second counts only if it alone fits.
     func decode(
         _ payload: ArraySlice<UInt8>,
         limits: SchemaLimits
     ) throws(SchemaError) -> DecodedPayload {
-        let bytes = payload.withUnsafeBytes { ByteSlice(copying: $0) }
-        let (message, body) = try selectedMessage(bytes)
-        var decoder = ProtobufDecoder(types: types, limits: limits)
-        try decoder.write(message, from: [body], depth: 1)
-        return DecodedPayload(json: decoder.json, messageName: message.name)
-    }
-
-    /// The indexes are zigzag varints after their count; a count of 0 stands for the first message.
-    private func selectedMessage(
-        _ payload: ByteSlice
-    ) throws(SchemaError) -> (ProtobufMessage, body: ByteSlice) {
-        var reader = ProtobufReader(payload)
-        func number() throws(SchemaError) -> UInt64 {
-            guard let zigzag = try? reader.varint(), zigzag & 1 == 0 else {
-                throw .data("the payload does not begin with message indexes")
-            }
-            return zigzag >> 1
+        var reader = ProtobufReader(payload.withUnsafeBytes { ByteSlice(copying: $0) })
+        let messages = try indexes.messages(selectedBy: &reader).compactMap { types.messages[$0] }
+        func decode(as message: ProtobufMessage) throws(SchemaError) -> DecodedPayload {
+            var decoder = ProtobufDecoder(types: types, limits: limits)
+            try decoder.write(message, from: [reader.rest], depth: 1)
+            var decoded = DecodedPayload(json: decoder.json, messageName: message.name)
+            decoded.omittedFields = decoder.omittedFields
+            decoded.otherMessageName = messages.first { $0.name != message.name }?.name
+            return decoded
         }
-        var remaining = try number()
-        var candidates = types.topLevel
-        while true {
-            let index = remaining == 0 ? 0 : try number()
-            guard index < candidates.count, let message = types.messages[candidates[Int(index)]],
-                !message.isMapEntry
-            else { throw .data("the message indexes select no message of the schema") }
-            guard remaining > 1 else { return (message, reader.rest) }
-            remaining -= 1
-            candidates = message.nested
+        guard let first = messages.first else {
+            throw .data("the message indexes select no message of the schema")
         }
+        for message in messages where messages.count > 1 {
+            if let exact = try? decode(as: message), exact.omittedFields == 0 { return exact }
+        }
+        return try decode(as: first)
     }
 
     func encode(
@@ -129,21 +199,16 @@ struct ProtobufSchema: SchemaFormat {
         messageName: String?,
         limits: SchemaLimits
     ) throws(SchemaError) -> [UInt8] {
-        guard let name = messageName ?? recordName else { throw .data("the schema has no message") }
-        let named = [name, "\(types.package).\(name)"].compactMap { types.messages[$0] }
-        guard let message = named.first(where: { $0.indexes != nil && !$0.isMapEntry }),
-            let indexes = message.indexes
-        else {
-            let known = excerpt(types.topLevel.joined(separator: ", "))
-            throw .data("the schema has no message \(excerpt(name)); it has \(known)")
+        guard let given = messageName ?? recordName else {
+            throw .data("the schema has no message")
         }
-        var payload: [UInt8] = []
-        for number in indexes == [0] ? [0] : [indexes.count] + indexes {
-            payload.append(varint: UInt64(number) << 1)
+        let (name, prefix) = try indexes.message(named: given)
+        guard let message = types.messages[name] else {
+            throw .schema("the type \(name) is not defined")
         }
         var encoder = ProtobufEncoder(types: types, limits: limits)
         let document = try ExactJSON(data: json, limits: limits)
         try document.checkCombiningMarks(limits)
-        return try payload + encoder.encode(document, as: message, depth: 1)
+        return try prefix + encoder.encode(document, as: message, depth: 1)
     }
 }

@@ -1,4 +1,3 @@
-import Bytes
 import ProtobufWire
 
 /// A field's type.
@@ -61,18 +60,43 @@ struct ProtobufMessage: Sendable {
     let isMapEntry: Bool
     let wellKnown: WellKnownType?
     private(set) var fields: [UInt32: ProtobufMember] = [:]
-    /// By declared name and by JSON name.
-    private(set) var numbers: [PropertyName: UInt32] = [:]
+    private(set) var byName: [PropertyName: UInt32] = [:]
+    private var byJSONName: [PropertyName: [UInt32]] = [:]
     private(set) var required: [ProtobufMember] = []
+
+    init(
+        name: String,
+        indexes: [Int]?,
+        nested: [String],
+        isMapEntry: Bool,
+        wellKnown: WellKnownType?
+    ) {
+        (self.name, self.indexes, self.nested) = (name, indexes, nested)
+        (self.isMapEntry, self.wellKnown) = (isMapEntry, wellKnown)
+    }
+
+    /// By its declared name, or else by its JSON name.
+    func field(named given: String) throws(SchemaError) -> ProtobufMember {
+        let key = PropertyName(given)
+        if let field = byName[key].flatMap({ fields[$0] }) { return field }
+        let found = (byJSONName[key] ?? []).prefix(2).compactMap { fields[$0] }
+        guard let field = found.first else { throw .data("\(name) has no field \(excerpt(given))") }
+        guard found.count == 1 else {
+            throw .data(
+                "\(excerpt(given)) is the JSON name of both \(field.name) and \(found[1].name); "
+                    + "give the declared name"
+            )
+        }
+        return field
+    }
 
     var sortedFields: [ProtobufMember] { fields.values.sorted { $0.number < $1.number } }
 
     mutating func add(_ field: ProtobufMember) {
         guard fields[field.number] == nil else { return }
         fields[field.number] = field
-        numbers[PropertyName(field.name)] = field.number
-        let jsonName = PropertyName(field.jsonName)
-        if numbers[jsonName] == nil { numbers[jsonName] = field.number }
+        byName[PropertyName(field.name)] = field.number
+        byJSONName[PropertyName(field.jsonName), default: []].append(field.number)
         if field.isRequired { required.append(field) }
     }
 }
@@ -97,12 +121,11 @@ struct ProtobufTypes: Sendable {
         var extensions: [(extendee: String, field: ProtobufMember)] = []
     }
 
-    /// From a `FileDescriptorProto` and a `FileDescriptorSet`, whose field numbers are used below.
-    init(file: ByteSlice, imports: ByteSlice) throws(ProtobufError) {
-        for imported in try Element(imports).children(1) { _ = try add(imported, indexes: nil) }
-        let own = try Element(file)
-        package = own.string(2)
-        topLevel = try add(own, indexes: [])
+    /// From `FileDescriptorProto`s, whose field numbers are used below.
+    init(file: DescriptorElement, imports: [DescriptorElement]) throws(ProtobufError) {
+        for imported in imports { _ = try add(imported, indexes: nil) }
+        package = file.string(2)
+        topLevel = try add(file, indexes: [])
     }
 
     func message(of field: ProtobufMember) throws(SchemaError) -> ProtobufMessage {
@@ -128,8 +151,10 @@ struct ProtobufTypes: Sendable {
         return messages[String(decoding: name, as: UTF8.self)]
     }
 
-    private mutating func add(_ element: Element, indexes: [Int]?) throws(ProtobufError) -> [String]
-    {
+    private mutating func add(
+        _ element: DescriptorElement,
+        indexes: [Int]?
+    ) throws(ProtobufError) -> [String] {
         var file = File(name: element.string(1), isProto3: element.string(12) == "proto3")
         let prefix = element.string(2).isEmpty ? "" : element.string(2) + "."
         let names = try add(definitionsOf: element, at: (4, 5, 7), prefix, indexes, &file)
@@ -139,7 +164,7 @@ struct ProtobufTypes: Sendable {
 
     /// Returns the names of the messages.
     private mutating func add(
-        definitionsOf scope: Element,
+        definitionsOf scope: DescriptorElement,
         at numbers: (messages: UInt32, enums: UInt32, extensions: UInt32),
         _ prefix: String,
         _ indexes: [Int]?,
@@ -167,7 +192,7 @@ struct ProtobufTypes: Sendable {
                 name: name,
                 indexes: path,
                 nested: try add(definitionsOf: element, at: (3, 4, 6), name + ".", path, &file),
-                isMapEntry: try element.children(7).first?.number(7) == 1,
+                isMapEntry: try element.isMapEntry,
                 wellKnown: WellKnownType(file: file.name, message: element.string(1))
             )
             let oneofs = try element.children(8).map { $0.string(1) }
@@ -181,7 +206,7 @@ struct ProtobufTypes: Sendable {
     }
 
     private static func field(
-        _ element: Element,
+        _ element: DescriptorElement,
         extensionName: String?,
         oneofs: [String],
         _ file: File
@@ -209,32 +234,5 @@ struct ProtobufTypes: Sendable {
             label: label,
             isPacked: kind.isNumeric && (packed.map { $0 == 1 } ?? file.isProto3)
         )
-    }
-}
-
-/// One message of a descriptor.
-private struct Element {
-    private var values: [UInt32: [ProtobufField.Value]] = [:]
-
-    init(_ bytes: ByteSlice) throws(ProtobufError) {
-        var reader = ProtobufReader(bytes)
-        while let field = try reader.next() {
-            values[field.number, default: []].append(field.value)
-        }
-    }
-
-    func number(_ field: UInt32) -> UInt64? {
-        if case .varint(let number) = values[field]?.last { number } else { nil }
-    }
-
-    func string(_ field: UInt32) -> String {
-        guard case .bytes(let bytes) = values[field]?.last else { return "" }
-        return bytes.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-    }
-
-    func children(_ field: UInt32) throws(ProtobufError) -> [Element] {
-        var children: [Element] = []
-        for case .bytes(let bytes) in values[field] ?? [] { children.append(try Element(bytes)) }
-        return children
     }
 }

@@ -23,6 +23,17 @@ enum WellKnownType: Sendable {
     static let nullEnum = "google.protobuf.NullValue"
 }
 
+extension ProtobufMessage {
+    /// Whether field 1 has the bytes of a number.
+    var isDecimal: Bool { name == "confluent.type.Decimal" && fields[1]?.kind == .bytes }
+}
+
+/// Whether Base64 may have been meant as an integer.
+func isDigits(_ text: String) -> Bool {
+    let digits = text.utf8.dropFirst(text.utf8.first == UInt8(ascii: "-") ? 1 : 0)
+    return !digits.isEmpty && digits.allSatisfy { (0x30...0x39).contains($0) }
+}
+
 func camelCase(_ name: String) -> String {
     var result = ""
     var previous: Unicode.Scalar?
