@@ -52,18 +52,23 @@ def main_file(syntax):
         }}"""
 
 
+def descriptors(texts, folder):
+    """What protoc makes of the last of the files, after its imports."""
+    for name, text in texts.items():
+        (folder / name).write_text(text)
+    paths = [f"-I{folder}", f"-I{files('grpc_tools') / '_proto'}"]
+    output = [f"-o{folder}/set", "--include_imports", "--retain_options"]
+    assert protoc.main(["protoc", *paths, *output, name]) == 0
+    return descriptor_pb2.FileDescriptorSet.FromString((folder / "set").read_bytes()).file
+
+
 @pytest.fixture(scope="module", params=["proto2", "proto3"])
 def compiled(request, tmp_path_factory):
     """The pool, and the schema as text and as the descriptor that a Python client registers."""
-    folder = tmp_path_factory.mktemp("proto")
     text = main_file(request.param)
-    (folder / "common.proto").write_text(COMMON)
-    (folder / "main.proto").write_text(text)
-    paths = [f"-I{folder}", f"-I{files('grpc_tools') / '_proto'}"]
-    output = [f"-o{folder}/set", "--include_imports"]
-    assert protoc.main(["protoc", *paths, *output, "main.proto"]) == 0
     pool, encoded = descriptor_pool.DescriptorPool(), {}
-    for file in descriptor_pb2.FileDescriptorSet.FromString((folder / "set").read_bytes()).file:
+    texts = {"common.proto": COMMON, "main.proto": text}
+    for file in descriptors(texts, tmp_path_factory.mktemp("proto")):
         pool.Add(file)
         encoded[file.name] = base64.b64encode(file.SerializeToString()).decode()
     return pool, *(
@@ -203,7 +208,7 @@ def test_seeded_records_decode_and_encode_as_in_the_python_library(compiled):
     for seed, (record, ours) in enumerate(zip(records, decoded, strict=True)):
         assert ours.get("message") == record.DESCRIPTOR.full_name, (seed, ours)
         assert same(json.loads(ours["json"]), as_json(record)), (seed, ours, as_json(record))
-    encoded = ask([{"schema": text, **ours} for ours in decoded])
+    encoded = ask([{"schema": descriptor, **ours} for ours in decoded])
     for seed, (record, ours) in enumerate(zip(records, encoded, strict=True)):
         assert "payload" in ours, (seed, ours)
         payload, prefix = base64.b64decode(ours["payload"]), indexes(record.DESCRIPTOR)
@@ -211,21 +216,51 @@ def test_seeded_records_decode_and_encode_as_in_the_python_library(compiled):
         assert as_json(type(record).FromString(payload[len(prefix) :])) == as_json(record), seed
 
 
-def test_a_text_and_the_compilers_descriptor_are_one_schema(compiled):
+def served(response):
+    return descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(response["serialized"]))
+
+
+def as_served(file):
+    """With the registry's name, and without the JSON names that follow from the fields' names."""
+
+    def drop_json_names(scope, messages):
+        for field in [*getattr(scope, "field", []), *scope.extension]:
+            if field.json_name != "other":
+                field.ClearField("json_name")
+        for message in messages:
+            drop_json_names(message, message.nested_type)
+
+    drop_json_names(file, file.message_type)
+    file.name = "default"
+    return file
+
+
+def test_a_text_and_the_compilers_descriptor_differ_only_in_the_place_of_entry_types(compiled):
     pool, text, descriptor = compiled
-    from_text, from_descriptor = ask([{"schema": text}, {"schema": descriptor}])
-    assert from_text == from_descriptor
-    ours = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(from_text["serialized"]))
+    from_text, from_descriptor = map(served, ask([{"schema": text}, {"schema": descriptor}]))
     theirs = descriptor_pb2.FileDescriptorProto()
     pool.FindFileByName("main.proto").CopyToProto(theirs)
+    assert from_descriptor == as_served(theirs)
+    theirs.message_type[1].nested_type.sort(key=lambda message: message.name != "Inner")
+    assert from_text == theirs
 
-    def drop_json_names(messages):
-        for message in messages:
-            for field in [*message.field, *message.extension]:
-                if field.json_name != "other":
-                    field.ClearField("json_name")
-            drop_json_names(message.nested_type)
 
-    drop_json_names(theirs.message_type)
-    theirs.name = "default"
-    assert ours == theirs
+@pytest.mark.parametrize(
+    "text",
+    [
+        """syntax = "proto3"; message M { option deprecated_legacy_json_field_conflicts = true;
+        message N {} map<string, N> by_name = 1; optional string time_zone = 2;
+        string timezone = 3 [debug_redact = true]; enum E { Z = 0 [debug_redact = true]; } }""",
+        """syntax = "proto2"; import "google/protobuf/descriptor.proto";
+        message M { extensions 5 [declaration = { number: 5 full_name: ".a" type: "bool" },
+        verification = DECLARATION]; optional google.protobuf.Edition edition = 1 [(unit) = "é"]; }
+        extend google.protobuf.FieldOptions { optional string unit = 5000 [targets =
+        TARGET_TYPE_FIELD, targets = TARGET_TYPE_FILE, retention = RETENTION_SOURCE]; }""",
+    ],
+)
+def test_a_file_of_todays_compiler_and_its_descriptor_are_one_schema(text, tmp_path):
+    theirs = descriptors({"main.proto": text}, tmp_path)[-1]
+    sent = [text, base64.b64encode(theirs.SerializeToString()).decode()]
+    from_text, from_descriptor = ask([{"schema": schema("PROTOBUF", one)} for one in sent])
+    assert from_text == from_descriptor
+    assert served(from_text) == as_served(theirs)

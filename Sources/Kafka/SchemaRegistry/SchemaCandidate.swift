@@ -43,6 +43,7 @@ struct SchemaCandidate {
     /// With `needsConfig` it must have the metadata and rules that the config adds.
     func match(
         needsConfig: Bool = false,
+        takesFormerForms: Bool,
         where isWanted: (StoredVersion) -> Bool
     ) throws(RegistryError) -> StoredVersion? {
         let sent = content.annotations
@@ -61,7 +62,19 @@ struct SchemaCandidate {
             return best(of: wanted.filter { !$0.isDeleted }) ?? best(of: wanted)
         }
         if let found = best(among: try equalVersions(of: subject)) { return found }
+        if takesFormerForms, let found = best(among: try versionsInFormerForms()) { return found }
         return best(among: try versionsWithReferences())
+    }
+
+    /// Those that have a Protobuf schema as release 0.3.0 or Confluent's registry printed it.
+    private func versionsInFormerForms() throws(RegistryError) -> [StoredVersion] {
+        guard content.type == SchemaType.protobuf.rawValue, state.subjects[subject] != nil else {
+            return []
+        }
+        let fingerprints = try index.derive("former forms", from: content, in: state) { [content] in
+            $0.formerCanonicalForms().map(content.fingerprint(ofCanonicalForm:))
+        }
+        return try index.versions(like: fingerprints, of: subject, in: state)
     }
 
     /// Whatever their metadata and rules; with `nil`, of all subjects in the context.

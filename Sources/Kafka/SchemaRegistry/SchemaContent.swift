@@ -67,11 +67,15 @@ struct SchemaContent {
 
     /// Equal for schemas that differ only in spelling, metadata and rules.
     func fingerprint(of schema: Schema) -> [UInt8] {
+        fingerprint(ofCanonicalForm: schema.canonicalForm)
+    }
+
+    func fingerprint(ofCanonicalForm form: String) -> [UInt8] {
         let targets = references.flatMap {
             [$0.name, $0.target.subject, String($0.target.version)]
         }
         let listed = ExactJSON.array(targets.map(ExactJSON.string)).text
-        return HashFunction.sha256.hash(ByteSlice(type + listed + schema.canonicalForm))
+        return HashFunction.sha256.hash(ByteSlice(type + listed + form))
     }
 
     /// Those by which the index finds a stored version.

@@ -42,7 +42,21 @@ struct SchemaRegistration {
         in subject: String
     ) throws(RegistryError) -> SchemaCandidate {
         let content = try SchemaDraft.content(of: json, in: QualifiedSubject(subject).context)
-        return try SchemaCandidate(resolved(content, in: subject), in: subject, settings, index)
+        let meant = try asCounted(resolved(content, in: subject))
+        return try SchemaCandidate(meant, in: subject, settings, index)
+    }
+
+    /// A client that asks for normalizing may count Protobuf's messages in another text than it sends.
+    private func asCounted(_ sent: SchemaContent) throws(RegistryError) -> SchemaContent {
+        guard sent.type == SchemaType.protobuf.rawValue, request.flag("normalize") else {
+            return sent
+        }
+        var content = sent
+        content.text =
+            try index.derive("as counted", from: sent, in: state) {
+                try $0.textOfNormalizingClient()
+            } ?? sent.text
+        return content
     }
 
     // MARK: Looking up and testing
@@ -51,7 +65,8 @@ struct SchemaRegistration {
         let withDeleted = request.flag("deleted")
         _ = try state.find(SubjectVersion(subject: subject, version: -1), withDeleted: withDeleted)
         let candidate = try candidate(request.json(), in: subject)
-        guard let found = try candidate.match(where: { withDeleted || !$0.isDeleted }) else {
+        let found = try candidate.match(takesFormerForms: true) { withDeleted || !$0.isDeleted }
+        guard let found else {
             throw RegistryError(.noSchema, "Schema not found")
         }
         return found
@@ -93,7 +108,10 @@ struct SchemaRegistration {
         )
         let isImport = settings.effectiveMode(of: subject).takesIDs
         var draft = try SchemaDraft(request.json(), in: context, after: isImport ? nil : latest)
-        if !draft.isStoredText { draft.content = try resolved(draft.content, in: subject) }
+        if !draft.isStoredText {
+            draft.content = try resolved(draft.content, in: subject)
+            if !isImport { draft.content = try asCounted(draft.content) }
+        }
         return try register(draft, in: subject, takingTagsOf: isImport ? nil : latest)
     }
 
@@ -111,7 +129,13 @@ struct SchemaRegistration {
     ) throws(RegistryError) -> RegistryDecision {
         let content = try tagged(draft, after: previous)
         let candidate = try SchemaCandidate(content, in: subject, settings, index)
-        let known = try candidate.match(needsConfig: draft.id == nil) {
+        // Where it can, a registration replaces a former form by one that every client reads alike.
+        let takesFormerForms =
+            !settings.allowsLevel4 || (try? settings.requireWritable(subject)) == nil
+        let known = try candidate.match(
+            needsConfig: draft.id == nil,
+            takesFormerForms: takesFormerForms
+        ) {
             draft.accepts($0, latest: candidate.versions.last)
         }
         if let known { return RegistryDecision(response: .object(known.members)) }

@@ -66,11 +66,11 @@ struct ProtobufSchemaTests {
             let again = try Schema(.protobuf, text: text)
             #expect(
                 try again.encode(json: Array(#"{"n":5}"#.utf8), messageName: "B.C") == [
-                    4, 2, 2, 8, 5,
+                    4, 2, 0, 8, 5,
                 ]
             )
             #expect(
-                try again.decode([4, 2, 2, 8, 5]) == .init(json: #"{"n":5}"#, messageName: "B.C")
+                try again.decode([4, 2, 0, 8, 5]) == .init(json: #"{"n":5}"#, messageName: "B.C")
             )
         }
     }
@@ -89,7 +89,8 @@ struct ProtobufSchemaTests {
         let top = try proto(#"import "m.proto"; message M { b.Id id = 1; }"#, ["m.proto": middle])
         #expect(try top.decode([0, 10, 2, 8, 7]).json == #"{"id":{"n":7}}"#)
         for path in ["b.proto", "proto/raft_rpc.proto", "google/protobuf/none.proto"] {
-            #expect(refusal { try proto("import weak \"\(path)\";") }?.place == "import \(path)")
+            let body = "import weak \"\(path)\"; message M { b.Id id = 1; }"
+            #expect(refusal { try proto(body) }?.place == "import \(path)")
         }
     }
 

@@ -8,7 +8,7 @@ import ProtobufWire
 struct ProtobufTags {
     private var prefix = ""
     private var entities: [TaggedEntity] = []
-    /// Positions in `entities`. The path of a field may also have its oneof.
+    /// Positions in `entities`; the path of a field may also have its oneof.
     private var positions: [TaggedEntity.Kind: [String: Int]] = [:]
 
     init(descriptor: [UInt8]) throws(SchemaError) {

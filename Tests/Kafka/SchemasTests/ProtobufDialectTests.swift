@@ -1,0 +1,244 @@
+import Schemas
+import Testing
+
+private func proto3(_ body: String, _ references: [SchemaReference] = []) throws -> Schema {
+    try Schema(.protobuf, text: "syntax = \"proto3\"; package p; \(body)", references: references)
+}
+
+private let nested = "message A { string s = 1; } message B { int32 n = 1; }"
+
+struct ProtobufIndexTests {
+    private let inline: Schema
+    private let writtenOut: Schema
+
+    init() throws {
+        inline = try proto3("message M { map<string, string> labels = 1; \(nested) }")
+        writtenOut = try proto3(
+            """
+            message M { repeated labelsEntry labels = 1;
+            message labelsEntry { option map_entry = true; string key = 1; string value = 2; }
+            \(nested) }
+            """
+        )
+    }
+
+    private func index(of name: String, in text: String) throws -> UInt8? {
+        try Schema(.protobuf, text: text).encode(json: Array("{}".utf8), messageName: name)
+            .last.map { $0 / 2 }
+    }
+
+    @Test func `an entry type before a nested message stays written out`() throws {
+        for text in [writtenOut.text, writtenOut.normalizedText, writtenOut.serializedText] {
+            let again = try Schema(.protobuf, text: text)
+            #expect(again.text.contains("message LabelsEntry {") && again.warning == nil)
+            #expect(try index(of: "M.A", in: text) == 1)
+        }
+        #expect(try writtenOut.decode([0, 10, 3, 10, 1, 107]).json == #"{"labels":{"k":""}}"#)
+        #expect(writtenOut.canonicalForm != inline.canonicalForm)
+        #expect(writtenOut.formerCanonicalForms() == [inline.canonicalForm])
+    }
+
+    @Test func `a text with a map counts as Java does, in every form, and warns`() throws {
+        let retagged = try inline.text(after: [.add(.init(.record, path: "M", tags: ["T"]))])
+        for text in [
+            inline.text, inline.normalizedText, inline.serializedText, retagged,
+            try inline.text(as: .ignoreExtensions),
+        ] {
+            #expect(try index(of: "M.A", in: text) == 0)
+        }
+        #expect(inline.ambiguousMessages == ["p.M.A", "p.M.B"])
+        #expect(inline.warning?.contains("p.M.A") == true)
+    }
+
+    @Test func `a text that release 0.3.0 stored keeps its count`() throws {
+        let stored = """
+            syntax = "proto3";
+
+            message M {
+              map<string, string> labels = 1 [json_name = "\\303\\251"];
+
+              message A {
+              }
+            }
+
+            """
+        let schema = try Schema(.protobuf, text: stored)
+        for text in [stored, schema.text, schema.normalizedText] {
+            #expect(try index(of: "M.A", in: text) == 1)
+        }
+        #expect(schema.ambiguousMessages == ["M.A"])
+    }
+
+    @Test func `indexes with two meanings name both, and the one that fits first`() throws {
+        func names(_ payload: ArraySlice<UInt8>) throws -> [String?] {
+            let decoded = try inline.decode(payload)
+            return [decoded.messageName, decoded.otherMessageName]
+        }
+        #expect(try names([4, 0, 0]) == ["p.M.A", nil])
+        #expect(try names([4, 0, 4]) == ["p.M.B", nil])
+        #expect(try names([4, 0, 2]) == ["p.M.B", "p.M.A"])
+        #expect(try names([4, 0, 2, 10, 1, 120]) == ["p.M.A", "p.M.B"])
+        #expect(refusal { try writtenOut.decode([4, 0, 0]) }?.kind == .invalidData)
+    }
+
+    @Test func `only a text that writes entries out changes for a normalizing client`() throws {
+        #expect(try writtenOut.textOfNormalizingClient() == inline.text)
+        #expect(try inline.textOfNormalizingClient() == nil)
+        let descriptor = try Schema(.protobuf, text: writtenOut.serializedText)
+        #expect(try descriptor.textOfNormalizingClient() == nil)
+    }
+
+    @Test func `a map after the nested messages is unambiguous`() throws {
+        let schema = try proto3("message M { \(nested) map<string, string> labels = 1; }")
+        #expect(schema.warning == nil)
+        #expect(try Schema(.protobuf, text: schema.serializedText).text == schema.text)
+        // Confluent's registry prints fields before nested messages.
+        #expect(schema.formerCanonicalForms() == [inline.canonicalForm])
+    }
+
+    @Test func `a file that only exports another has that one's messages`() throws {
+        let schema = try proto3(#"import public "m";"#, [.init(name: "m", schema: writtenOut)])
+        #expect(schema.recordName == "p.M" && schema.hasTopLevelField("labels"))
+        #expect(try schema.decode([4, 0, 4, 8, 1]).messageName == "p.M.B")
+    }
+}
+
+struct ProtobufDialectTests {
+    /// A body, a part of its printed text, and whether release 0.3.0 refuses that.
+    @Test(arguments: [
+        ("message M { string a = 1 [debug_redact = true]; }", "[debug_redact = true]", true),
+        (
+            "message M { optional bool time_zone = 1; bool timezone = 2; }",
+            "optional bool time_zone", true
+        ),
+        (
+            #"import "v.proto"; message M { int32 a = 1 [(v.r).i = { gt: -1, in: [1, 2] }]; }"#,
+            "[(v.r).i = { gt: -1, in: [1, 2] }]", true
+        ),
+        ("option (a) = [1, 2]; option b = -inf; option (c) = K.V;", "b = -inf;", true),
+        ("enum E { N = -1; Z = 0; }", "Z = 0;\n  N = -1;", false),
+        (
+            "message M { google.protobuf.Empty e = 1; }",
+            #"import "google/protobuf/empty.proto";"#, false
+        ),
+        (#"option java_package = "\303\251";"#, "\"\u{e9}\"", false),
+        (
+            #"option (confluent.file_meta).tags = ["a", "b"]; "#
+                + #"option (confluent.file_meta) = { params: [{ key: "k", value: "v" }] };"#,
+            #"{ params { key: "k" value: "v" } tags: "a" tags: "b" }"#, false
+        ),
+    ])
+    func `what others accept is kept`(body: String, part: String, isNew: Bool) throws {
+        let schema = try proto3(body)
+        try schema.validate()
+        #expect(schema.text.contains(part))
+        #expect(schema.needsLevel4 == isNew)
+        #expect(try Schema(.protobuf, text: "\u{feff}" + schema.text).text == schema.text)
+    }
+
+    @Test func `a schema with similar field names can be imported and encoded`() throws {
+        let base = try proto3(
+            "message V { int32 a_b = 1; int32 ab = 2; int32 a__b = 3; } enum E { Z = 0; }"
+        )
+        let schema = try proto3(
+            #"import "v"; message M { V v = 1; E e = 2; }"#,
+            [.init(name: "v", schema: base)]
+        )
+        #expect(try schema.encode(#"{"v":{"a_b":0,"ab":1},"e":"Z"}"#) == [0, 10, 2, 16, 1])
+        #expect(refusal { try base.encode(#"{"aB":1}"#) }?.reason.contains("a__b") == true)
+        #expect(refusal { try proto3("message M { required int32 a = 1; }") }?.place == "p.M.a")
+    }
+
+    @Test func `a wrong option is served, but named and refused as new`() throws {
+        let schema = try proto3(#"message M { string a = 1 [(confluent.field_meta).tag = "x"]; }"#)
+        #expect(schema.text.contains(#"{ tag: "x" }"#))
+        #expect(schema.warning?.contains("p.M.a") == true)
+        #expect(refusal { try schema.validate() }?.place == "p.M.a")
+    }
+
+    @Test func `Confluent's printer writes a default of bytes without quotes`() throws {
+        let schema = try Schema(
+            .protobuf,
+            text: "message M { optional bytes b = 1 [default = 0]; }"
+        )
+        #expect(schema.text.contains(#"[default = "0"]"#))
+    }
+
+    @Test func `tags are listed and changed by Confluent's paths`() throws {
+        let schema = try Schema(
+            .protobuf,
+            text: """
+                syntax = "proto3"; package io.confluent; message M {
+                string a = 1 [(confluent.field_meta) = { doc: "d", tags: ["X", "Y"] }];
+                message N { oneof o { bool b = 1; } } }
+                """
+        )
+        let text = try schema.text(after: [
+            .add(.init(.field, path: ".M.N.o.b", tags: ["B"])),
+            .add(.init(.field, path: "M.N.b", tags: ["B", "C"])),
+            .add(.init(.record, path: "M.N", tags: ["N"])),
+            .remove(.init(.field, path: "M.a", tags: ["X"])),
+        ])
+        #expect(text.contains(#"{ doc: "d" tags: "Y" }"#))
+        #expect(
+            try Schema(.protobuf, text: text).taggedEntities() == [
+                .init(.field, path: "M.a", tags: ["Y"]), .init(.record, path: "M.N", tags: ["N"]),
+                .init(.field, path: "M.N.b", tags: ["B", "C"]),
+            ]
+        )
+        for path in ["M", "io.confluent.M.a", "M.N.other.b"] {
+            let change = TagChange.add(.init(.field, path: path, tags: ["T"]))
+            #expect(refusal { try schema.text(after: [change]) }?.kind == .invalidSchema)
+        }
+        #expect(schema.hasTopLevelField("a") && !schema.hasTopLevelField("b"))
+    }
+
+    @Test func `ignoring extensions keeps Confluent's options`() throws {
+        let text = try Schema(
+            .protobuf,
+            text: """
+                extend google.protobuf.FieldOptions { optional bool own = 5000; }
+                message M { extensions 9; optional bool a = 1
+                [(own) = true, (other) = 1, deprecated = true, (confluent.field_meta).doc = "d"]; }
+                """
+        ).text(as: .ignoreExtensions)
+        #expect(text.contains(#"[deprecated = true, (confluent.field_meta) = { doc: "d" }];"#))
+        #expect(!text.contains("exten"))
+    }
+}
+
+struct ProtobufExactnessTests {
+    private let schema: Schema
+
+    init() throws {
+        schema = try proto3(
+            """
+            import "confluent/type/decimal.proto"; import "google/protobuf/struct.proto";
+            message M { float f = 1; double d = 2; map<int32, bool> m = 3; int64 big_n = 4;
+            confluent.type.Decimal price = 5; google.protobuf.Value v = 6; M next = 7; }
+            """
+        )
+    }
+
+    @Test(arguments: [
+        (#"{"f":16777217}"#, "/f"), (#"{"f":1e-60}"#, "/f"), (#"{"f":1e39}"#, "/f"),
+        (#"{"d":"9007199254740993"}"#, "/d"), (#"{"d":"0x10"}"#, "/d"),
+        (#"{"v":9007199254740993}"#, "/v"), (#"{"m":{"1":true,"01":false}}"#, "/m/01"),
+        (#"{"big_n":9223372036854775808}"#, "/big_n"),
+        (#"{"next":{"big_n":1,"bigN":null}}"#, "/next"), (#"{"price":"12.50"}"#, "/price"),
+        (#"{"price":{"value":"1250","scale":2}}"#, "/price/value"),
+    ])
+    func `a value that would change is refused with its field`(json: String, place: String) {
+        #expect(refusal { try schema.encode(json) }?.place == place)
+    }
+
+    @Test func `a decimal whose Base64 looks like a number is printed with its sign`() throws {
+        let json = try schema.decode([0, 42, 5, 10, 3, 0xd7, 0x6e, 0x74]).json
+        #expect(try schema.encode(json) == [0, 42, 6, 10, 4, 0xff, 0xd7, 0x6e, 0x74])
+    }
+
+    @Test func `fields that the JSON leaves out are counted`() throws {
+        #expect(try schema.decode([0, 32, 1]).omittedFields == 0)
+        #expect(try schema.decode([0, 8, 1, 58, 2, 120, 1]).omittedFields == 2)
+    }
+}
