@@ -76,6 +76,7 @@ export function block(title, payload, isHex) {
                 decoded.message && [", ", name(decoded.message)],
             ])),
         problem && notice("warning", `Not decoded: ${problem}`),
+        decoded?.warning && notice("warning", `Decoded, but ${decoded.warning}.`),
         h(`pre.${format.toLowerCase()}`, {}, content));
 }
 

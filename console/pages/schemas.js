@@ -26,6 +26,16 @@ const subjectLink = (subject, version) =>
     h("a", { href: address("schemas", subject) + (version ? `?version=${version}` : "") },
         name(subject));
 
+/** The context that a subject names, as `:.plant:orders-value` does. @param {string} subject */
+const contextOf = (subject) => /^:(\.[^:]*):/.exec(subject)?.[1];
+
+/** A reference without a context is in its schema's. @param {string} target @param {string} from */
+function referenced(target, from) {
+    const context = contextOf(target) || contextOf(from) || ".";
+    const plain = target.replace(/^:\.[^:]*:/, "");
+    return context === "." ? plain : `:${context}:${plain}`;
+}
+
 /** @type {import("../visit.js").Page} */
 export function schemasPage(visit) {
     const listing = new Listing(visit, "subjects");
@@ -111,7 +121,8 @@ export function subjectPage(visit, subject) {
             tiles([
                 ["Versions", format.count(data.versions.filter((one) => !one.deleted).length)],
                 ["Type", data.shown.type],
-                ["Schema id", data.shown.id || format.UNKNOWN, `of version ${data.shown.version}`],
+                ["Schema id", data.shown.id || format.UNKNOWN, `of version ${data.shown.version}`
+                    + (contextOf(subject) ? `, in the context ${contextOf(subject)}` : "")],
                 ["Compatibility", format.words(data.level || format.UNKNOWN),
                     data.level_inherited && "the registry's"],
             ]),
@@ -122,7 +133,10 @@ export function subjectPage(visit, subject) {
             data.shown.references.length > 0 && card("References",
                 table("References", data.shown.references, (one) => one.name, [
                     { title: "Name", cell: (one) => h("code", {}, one.name) },
-                    { title: "Subject", cell: (one) => subjectLink(one.subject, one.version) },
+                    {
+                        title: "Subject",
+                        cell: (one) => subjectLink(referenced(one.subject, subject), one.version),
+                    },
                     { title: "Version", kind: "number", cell: (one) => one.version },
                 ])),
         ]),

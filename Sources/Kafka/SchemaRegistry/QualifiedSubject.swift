@@ -35,5 +35,5 @@ package struct QualifiedSubject: Sendable, Hashable {
     package var text: String { isInDefaultContext ? name : ":\(context):\(name)" }
 
     /// The spelling that means this subject in every context.
-    var fullText: String { ":\(context):\(name)" }
+    package var fullText: String { ":\(context):\(name)" }
 }

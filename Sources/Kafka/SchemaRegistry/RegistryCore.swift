@@ -138,10 +138,11 @@ package final class RegistryCore {
         _ access: RegistryAccess
     ) throws(RegistryError) -> ResolvedSchema {
         updateIndex()
-        let found = try SchemaLookup(state: state, access: access).find(
-            identifier,
-            subject: subject
-        )
+        let lookup = SchemaLookup(state: state, access: access)
+        if case .id(let id) = identifier, let subject {
+            try lookup.requireOneContext(of: id, subject: subject)
+        }
+        let found = try lookup.find(identifier, subject: subject)
         guard isCurrent || found.isFinal else { throw RegistryError(.noSchema, "Schema not found") }
         let version = found.version
         return ResolvedSchema(

@@ -95,6 +95,23 @@ struct SchemaLookup {
         )
     }
 
+    /// For a record of a topic, whose writer's context is not known.
+    ///
+    /// The API prefers the default context, as Confluent's clients expect. This refuses to choose
+    /// among those in which the topic's subject has the id, or if it has it in none, among all.
+    func requireOneContext(of id: Int32, subject: String) throws(RegistryError) {
+        guard !QualifiedSubject.namesContext(subject), state.aliases[subject] == nil else { return }
+        let all = state.contexts.flatMap { state.holders[ContextID(context: $0, id: id)] ?? [] }
+        let own = all.filter { QualifiedSubject($0.subject).name == subject }
+        let possible = own.isEmpty ? all : own
+        let contexts = Set(possible.map(\.context)).count
+        guard contexts > 1, !state.agree(possible) else { return }
+        throw RegistryError(
+            .invalidSchema,
+            "The id is ambiguous among \(contexts) contexts; use chronik consume with --context."
+        )
+    }
+
     private func visible(
         among places: [SubjectVersion],
         orElse others: [SubjectVersion] = []

@@ -32,7 +32,8 @@ struct ConsoleRegistry: Sendable {
 
     /// The topic whose ACLs guard a subject.
     static func resource(of subject: String) -> AclResource {
-        .topic(RegistryPermission(.describe, subject: subject).name.asWireString)
+        let stored = QualifiedSubject(subject).text
+        return .topic(RegistryPermission(.describe, subject: stored).name.asWireString)
     }
 
     /// Checks what the change will, so that its plan is refused where it would be.
@@ -90,12 +91,21 @@ struct ConsoleRegistry: Sendable {
     }
 
     /// A registry without a leader takes longer to fail than a scan may take, so it does not wait.
-    func schema(_ identifier: SchemaIdentifier) async throws(ConsoleError) -> ResolvedSchema {
+    ///
+    /// `subject` is that of the record's topic, or names the context.
+    func schema(
+        _ identifier: SchemaIdentifier,
+        subject: String
+    ) async throws(ConsoleError) -> ResolvedSchema {
         let (done, loop) = (Signal(), client.cluster.loop)
         let outcome = Mutex<Result<ResolvedSchema, RegistryError>?>(nil)
         Task(executorPreference: loop) {
             do throws(RegistryError) {
-                let found = try await client.sources.registry.schema(identifier, as: caller)
+                let found = try await client.sources.registry.schema(
+                    identifier,
+                    subject: subject,
+                    as: caller
+                )
                 outcome.withLock { $0 = .success(found) }
             } catch {
                 outcome.withLock { $0 = .failure(error) }
@@ -128,7 +138,8 @@ struct ConsoleRegistry: Sendable {
                 "there is no subject '\(subject.prefix(256))'; register a schema"
             )
         }
-        let schema = try await self.schema(.id(id)).schema
+        let holder = QualifiedSubject(latest?["subject"]?.stringValue ?? subject).fullText
+        let schema = try await self.schema(.id(id), subject: holder).schema
         let encoded = await client.worker.run {
             Result { () throws(SchemaError) in try schema.encode(json: json, messageName: message) }
         }

@@ -18,6 +18,14 @@ struct PayloadDecoder: Sendable {
         var json: String? { if case .decoded(let payload, _) = self { payload.json } else { nil } }
     }
 
+    enum Part: String { case key, value }
+
+    /// The key's subject and the value's may have one id in different contexts.
+    struct Name: Hashable, Sendable {
+        let identifier: SchemaIdentifier
+        let part: Part
+    }
+
     static let maxSchemas = 64
 
     private static let limits = {
@@ -26,8 +34,8 @@ struct PayloadDecoder: Sendable {
         return limits
     }()
 
-    private var known: [SchemaIdentifier: Result<ResolvedSchema, ConsoleError>] = [:]
-    private(set) var wanted: [SchemaIdentifier] = []
+    private var known: [Name: Result<ResolvedSchema, ConsoleError>] = [:]
+    private(set) var wanted: [Name] = []
 
     /// No schema has the id 0, with which every small big-endian number begins.
     private static func identifier(_ bytes: ByteSlice?, header: ByteSlice?) -> SchemaIdentifier? {
@@ -39,22 +47,20 @@ struct PayloadDecoder: Sendable {
     }
 
     /// Notes the schema that these bytes need, unless it is known.
-    mutating func prepare(_ bytes: ByteSlice?, header: ByteSlice?) {
-        guard let identifier = Self.identifier(bytes, header: header), known[identifier] == nil,
-            known.count + wanted.count < Self.maxSchemas, !wanted.contains(identifier)
+    mutating func prepare(_ part: Part, _ bytes: ByteSlice?, header: ByteSlice?) {
+        guard let identifier = Self.identifier(bytes, header: header),
+            case let name = Name(identifier: identifier, part: part), known[name] == nil,
+            known.count + wanted.count < Self.maxSchemas, !wanted.contains(name)
         else { return }
-        wanted.append(identifier)
+        wanted.append(name)
     }
 
-    mutating func learn(
-        _ identifier: SchemaIdentifier,
-        _ result: Result<ResolvedSchema, ConsoleError>
-    ) {
-        known[identifier] = result
-        wanted.removeAll { $0 == identifier }
+    mutating func learn(_ name: Name, _ result: Result<ResolvedSchema, ConsoleError>) {
+        known[name] = result
+        wanted.removeAll { $0 == name }
     }
 
-    func decode(_ bytes: ByteSlice?, header: ByteSlice?) -> Outcome {
+    func decode(_ part: Part, _ bytes: ByteSlice?, header: ByteSlice?) -> Outcome {
         guard let bytes, let identifier = Self.identifier(bytes, header: header) else {
             return .plain
         }
@@ -63,7 +69,7 @@ struct PayloadDecoder: Sendable {
             case .id(let id): "schema \(id)"
             case .guid(let guid): "schema \(guid)"
             }
-        switch known[identifier] {
+        switch known[Name(identifier: identifier, part: part)] {
         case nil:
             return .failed(reason: "\(name): one scan looks up at most \(Self.maxSchemas) schemas")
         case .failure(let error): return .failed(reason: "\(name): \(error.message)")

@@ -25,10 +25,11 @@ struct RecordFetcher {
         while !scan.unfinished.isEmpty, now < deadline {
             let fetched = await fetch(scan.unfinished)
             repeat {
-                let found = await client.concurrently(scan.payloads.wanted) { [client] in
-                    try await ConsoleRegistry(client).schema($0)
+                let found = await client.concurrently(scan.payloads.wanted) { [client, topic] in
+                    try await ConsoleRegistry(client)
+                        .schema($0.identifier, subject: "\(topic.name)-\($0.part)")
                 }
-                for (identifier, result) in found { scan.payloads.learn(identifier, result) }
+                for (name, result) in found { scan.payloads.learn(name, result) }
                 scan = await client.worker.run { [scan] in Self.advance(scan, with: fetched) }
             } while !scan.payloads.wanted.isEmpty && now < deadline
         }

@@ -160,8 +160,8 @@ struct RecordScan: Sendable {
                 guard offset >= partitions[place].position else { continue }
                 let (key, value) = (entry.key.map { bytes[$0] }, entry.value.map { bytes[$0] })
                 if offset < partitions[place].end ?? .min {
-                    payloads.prepare(key, header: schemaHeaders.key)
-                    payloads.prepare(value, header: schemaHeaders.value)
+                    payloads.prepare(.key, key, header: schemaHeaders.key)
+                    payloads.prepare(.value, value, header: schemaHeaders.value)
                 }
                 // The rest of the batch only adds the schemas that it needs.
                 guard payloads.wanted.isEmpty else { continue }
@@ -194,8 +194,8 @@ struct RecordScan: Sendable {
                     )
                 )
                 guard annotate == nil || annotation != nil else { continue }
-                let decodedKey = decode(key, header: schemaHeaders.key)
-                let decodedValue = decode(value, header: schemaHeaders.value)
+                let decodedKey = decode(.key, key, header: schemaHeaders.key)
+                let decodedValue = decode(.value, value, header: schemaHeaders.value)
                 guard
                     isMatch || filter.occurs(in: raw, entry.key)
                         || filter.occurs(in: raw, entry.value)
@@ -255,9 +255,12 @@ struct RecordScan: Sendable {
         }
     }
 
-    private mutating func decode(_ bytes: ByteSlice?, header: ByteSlice?) -> PayloadDecoder.Outcome
-    {
-        let outcome = payloads.decode(bytes, header: header)
+    private mutating func decode(
+        _ part: PayloadDecoder.Part,
+        _ bytes: ByteSlice?,
+        header: ByteSlice?
+    ) -> PayloadDecoder.Outcome {
+        let outcome = payloads.decode(part, bytes, header: header)
         if case .plain = outcome { return outcome }
         scannedBytes += min(outcome.json?.utf8.count ?? 0, maxBytes)
         checkDeadline()
@@ -293,6 +296,7 @@ struct RecordScan: Sendable {
                 "version": .integer(found.version), "type": .string(found.schema.type.rawValue),
                 "message": .optional(payload.messageName),
                 "json": json(of: ByteSlice(payload.json), limit: limit),
+                "warning": .optional(payload.warning),
             ])
             return [("decoded", decoded)]
         }

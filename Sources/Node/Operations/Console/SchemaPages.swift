@@ -3,6 +3,7 @@ import JSONParsing
 import KafkaMessages
 import NodeCore
 import Platform
+import SchemaRegistry
 import Security
 
 /// The console's list of subjects, and one subject's versions.
@@ -28,7 +29,9 @@ struct SchemaPages {
             return (all.count, page.select(all, sortedBy: \.self))
         }
         let results = await client.concurrently(names) { [registry] name in
-            let latest = try await registry.find(["subjects", name, "versions", "latest"])
+            // Without its context, a deleted subject would be looked for in the others.
+            let path = ["subjects", QualifiedSubject(name).fullText, "versions", "latest"]
+            let latest = try await registry.find(path)
             return JSONValue.object([
                 "name": .string(name), "version": .optional(latest?["version"]?.integerValue),
                 "id": .optional(latest?["id"]?.integerValue),
@@ -68,7 +71,7 @@ struct SchemaPages {
 
     private func version(_ number: Int, of subject: String) async throws(ConsoleError) -> JSONValue
     {
-        let path = ["subjects", subject, "versions", "\(number)"]
+        let path = ["subjects", QualifiedSubject(subject).fullText, "versions", "\(number)"]
         let found = try await registry.send("GET", path, ["deleted": "true"])
         let references = (found["references"]?.arrayValue ?? []).map {
             JSONValue.object([

@@ -38,6 +38,9 @@ struct SubjectRegistration: ConsoleChange {
         )
         if verdict?["is_compatible"]?.boolValue == false {
             let reasons = (verdict?["messages"]?.arrayValue ?? []).compactMap(\.stringValue)
+            if let reason = reasons.first, reason.hasPrefix("Invalid schema") {
+                throw ConsoleError(400, reason)
+            }
             throw ConsoleError(
                 409,
                 "the schema is not compatible: " + reasons.prefix(10).joined(separator: "; ")
@@ -69,6 +72,8 @@ struct CompatibilityChange: ConsoleChange {
             resource: "subject:\(subject)",
             summary: level.map { "Set the compatibility level of \(subject) to \($0)." }
                 ?? "Delete the configuration of \(subject), so that it inherits the registry's.",
+            warnings: level == nil
+                ? ["Its alias, default metadata and rules are deleted too."] : [],
             basis: level == nil ? "" : nil
         )
     }
