@@ -31,6 +31,14 @@ import Testing
         #expect(SchemaName.versioned("42:latest") == .subject("42", version: nil))
     }
 
+    @Test func `a context goes before an id or a subject`() {
+        let parse = SchemaName.kind.parse
+        #expect(parse(":.eu:7") == SchemaName(.id(7), in: ".eu"))
+        #expect(parse(":.eu:7:2") == .subject(":.eu:7", version: 2))
+        #expect(parse(":.eu:") == nil)
+        #expect(SchemaName.versioned(":.eu:7") == .subject(":.eu:7", version: nil))
+    }
+
     @Test(arguments: [
         ("plugin.api.Token", "s", "[redacted]"), ("ssl.keystore.key", "s", "[redacted]"),
         ("object.store.access.key.id", "s", "[redacted]"), ("raft.secret.file", "/s", "/s"),

@@ -59,6 +59,11 @@ enum ConsumeCommand: Command {
         ValueKind<RecordPart>.cases.list,
         "Print these parts as JSON, by the registered schemas that they name."
     )
+    static let schemaContext = Option(
+        "--context",
+        ContextSearch.kind,
+        "With --decode, the registry's context [that in which the topic's subject has the id]."
+    )
     static let group = Option(
         "--group",
         short: "-g",
@@ -94,7 +99,7 @@ enum ConsumeCommand: Command {
         parameters: [
             topics, pattern, follow, offset, last, since, until, partitions, count, readCommitted,
             template,
-            decode, group, shareGroup,
+            decode, schemaContext, group, shareGroup,
         ]
     )
 
@@ -110,10 +115,18 @@ enum ConsumeCommand: Command {
         }
         let cluster = try await context.connect()
         let parts = arguments.all(decode).joined().distinct
+        var decoder: RecordDecoder?
+        if !parts.isEmpty {
+            decoder = .init(
+                parts: parts,
+                schemas: .init(context),
+                context: arguments[schemaContext]
+            )
+        }
         let printer = RecordPrinter(
             output,
             template: arguments[template] ?? .valueLine,
-            decoder: parts.isEmpty ? nil : RecordDecoder(parts: parts, schemas: .init(context)),
+            decoder: decoder,
             limit: arguments[count] ?? .max
         )
         let names = arguments.all(topics)
@@ -196,6 +209,9 @@ enum ConsumeCommand: Command {
         }
         guard named == 1 || !arguments.contains(shareGroup) else {
             throw CommandError.usage("--share-group takes one topic")
+        }
+        guard arguments.contains(decode) || !arguments.contains(schemaContext) else {
+            throw CommandError.usage("--context needs --decode")
         }
         guard format != .json || !arguments.contains(template) else {
             throw CommandError.usage("--template and --format json exclude each other")

@@ -3,6 +3,7 @@ import Bytes
 import Compression
 import KafkaClient
 import Platform
+import SchemaRegistry
 
 /// `chronik produce`: a record for each line of standard input.
 enum ProduceCommand: Command {
@@ -74,7 +75,9 @@ enum ProduceCommand: Command {
             exit code is 0 only if every record was acknowledged. A topic that does not exist is \
             created if the broker has auto.create.topics.enable.
 
-            A line ends with LF or CR LF. A byte order mark is dropped, and UTF-16 after one becomes UTF-8.
+            A line ends with LF or CR LF. A byte order mark is dropped, and UTF-16 after one becomes UTF-8. \
+            A blank line is skipped where JSON or a key separator is expected. At a line that is \
+            refused the command ends: the lines before it are stored, and no others.
 
             --input json takes what `chronik consume --format json` prints, and keeps keys, values, \
             headers, timestamps and partitions.
@@ -89,10 +92,16 @@ enum ProduceCommand: Command {
         let arguments = context.arguments
         let input = try input(arguments)
         let name = arguments[topic]
-        let encoder = RecordEncoder(schemas: .init(context), usesHeaders: arguments[schemaInHeader])
+        let encoder = RecordEncoder(context, usesHeaders: arguments[schemaInHeader])
         // A wrong schema fails before the topic is created.
         for encoding in input.common.encodings {
-            _ = try await encoder.schemas.entry(encoding.schema)
+            let found = try await encoder.schemas.entry(encoding.schema).registered
+            // A registry looks in other contexts for a subject that the default one lacks.
+            if case .subject(let asked, _) = encoding.schema,
+                QualifiedSubject(asked).context != found.context
+            {
+                context.output.warn("the schema of \(asked) is that of \(found.subject ?? asked)")
+            }
         }
         let producer = try await TopicProducer(
             topic: name,
@@ -108,10 +117,15 @@ enum ProduceCommand: Command {
         var summary: String {
             "\(producer.acknowledged) record\(producer.acknowledged == 1 ? "" : "s") to \(name)"
         }
+        var linesDone = 0
         do {
-            try await send(input, encoder, through: producer, context)
+            try await send(input, encoder, through: producer, context, linesDone: &linesDone)
         } catch {
-            context.output.note("Stopped after producing \(summary); others may be stored too.")
+            // Only a request that fails leaves records in doubt.
+            let rest =
+                error is ClientError
+                ? "others may be stored too" : "nothing from line \(linesDone + 1) on was sent"
+            context.output.note("Stopped after producing \(summary); \(rest).")
             throw error
         }
         guard context.output.format == .json else {
@@ -170,11 +184,13 @@ enum ProduceCommand: Command {
         )
     }
 
+    /// `linesDone` counts the first lines, each of which is acknowledged or skipped.
     private static func send(
         _ input: RecordInput,
         _ encoder: RecordEncoder,
         through producer: TopicProducer,
-        _ context: CommandContext
+        _ context: CommandContext,
+        linesDone: inout Int
     ) async throws {
         let stream = StandardInput(context)
         var splitter = LineSplitter(isRaw: context.arguments[raw])
@@ -193,17 +209,19 @@ enum ProduceCommand: Command {
                 )
             }
             var (drafts, unreadable): ([RecordDraft], CommandError?) = ([], nil)
+            let kept = lines.indices.filter { !input.skips(lines[$0]) }
             do throws(CommandError) {
-                for line in lines { drafts.append(try record(of: line, input, producer)) }
+                for index in kept { drafts.append(try record(of: lines[index], input, producer)) }
             } catch {
                 unreadable = error
             }
             // The lines before a wrong one count, however the input was cut into chunks.
             let (messages, unfit) = await encoder.encode(drafts)
             try await producer.send(messages)
+            linesDone += kept.dropFirst(messages.count).first ?? lines.count
             guard let error = unfit ?? unreadable else { continue }
             throw CommandError(
-                "line \(producer.acknowledged + 1)\(unfit == nil ? "" : ":") \(error.message ?? "")",
+                "line \(linesDone + 1)\(unfit == nil ? "" : ":") \(error.message ?? "")",
                 remedy: error.remedy,
                 exitCode: error.exitCode
             )

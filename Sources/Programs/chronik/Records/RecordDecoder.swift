@@ -6,14 +6,14 @@ import Schemas
 /// Decodes keys and values by the schemas that they name.
 struct RecordDecoder {
     enum Outcome: Sendable {
-        case decoded(DecodedPayload, SchemaIdentifier)
+        case decoded(DecodedPayload, SchemaIdentifier, context: String)
         case failed(reason: String)
     }
 
     /// Of one record; a part that is null has none.
     typealias Outcomes = [(part: RecordPart, outcome: Outcome)]
 
-    private typealias Input = Result<(framed: FramedPayload, schema: Schema), CommandError>
+    private typealias Input = Result<(FramedPayload, SchemaCache.Entry), CommandError>
 
     private struct Job: Sendable {
         let record: Int
@@ -27,19 +27,23 @@ struct RecordDecoder {
 
     let parts: [RecordPart]
     let schemas: SchemaCache
+    /// Of all ids; without one, each is looked up with its topic's subject.
+    let context: String?
 
     /// The outcomes of the first records, at least one.
     ///
     /// It throws if the registry cannot be asked.
-    func decode(_ records: ArraySlice<Record>) async throws -> [Outcomes] {
+    func decode(_ records: ArraySlice<Record>, of topic: String) async throws -> [Outcomes] {
         var jobs: [Job] = []
         let count = min(records.count, Self.recordsPerCall)
+        let subjects = parts.map { "\(topic)-\($0)" }
         for (index, record) in records.prefix(count).enumerated() {
-            for part in parts {
+            for (part, subject) in zip(parts, subjects) {
                 guard let bytes = record[part] else { continue }
                 let header = record.headers.last { $0.key == part.schemaHeader }?.value
                 let framed = FramedPayload(bytes.array, header: header?.array)
-                jobs.append(Job(record: index, part: part, input: try await input(framed)))
+                let input = try await input(framed, subject: subject)
+                jobs.append(Job(record: index, part: part, input: input))
             }
         }
         return await schemas.worker.run { [jobs] in
@@ -47,7 +51,7 @@ struct RecordDecoder {
             for job in jobs {
                 if bytes > Self.outputBytes, job.record > last { return Array(all[..<job.record]) }
                 let outcome = Self.outcome(of: job)
-                if case .decoded(let payload, _) = outcome { bytes += payload.json.utf8.count }
+                if case .decoded(let payload, _, _) = outcome { bytes += payload.json.utf8.count }
                 all[job.record].append((job.part, outcome))
                 last = job.record
             }
@@ -55,12 +59,13 @@ struct RecordDecoder {
         }
     }
 
-    private func input(_ framed: FramedPayload?) async throws -> Input {
+    private func input(_ framed: FramedPayload?, subject: String) async throws -> Input {
         guard let framed else { return .failure(CommandError("it names no schema")) }
+        let name: SchemaName =
+            context.map { SchemaName(framed.identifier, in: $0) }
+            ?? .identifier(framed.identifier, subject: subject)
         do {
-            return .success(
-                (framed, try await schemas.entry(.identifier(framed.identifier)).schema)
-            )
+            return .success((framed, try await schemas.entry(name)))
         } catch let unusable as SchemaCache.Unusable {
             return .failure(unusable.commandError)
         }
@@ -69,11 +74,13 @@ struct RecordDecoder {
     private static func outcome(of job: Job) -> Outcome {
         switch job.input {
         case .failure(let error): return .failed(reason: error.message ?? "")
-        case .success(let (framed, schema)):
+        case .success(let (framed, entry)):
+            let context = entry.registered.context
             do {
-                return .decoded(try schema.decode(framed.payload), framed.identifier)
+                let payload = try entry.schema.decode(framed.payload)
+                return .decoded(payload, framed.identifier, context: context)
             } catch {
-                let name = SchemaName.identifier(framed.identifier)
+                let name = SchemaName(framed.identifier, in: context)
                 return .failed(reason: "it does not fit \(name): \(error)")
             }
         }

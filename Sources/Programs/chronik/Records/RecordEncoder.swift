@@ -1,4 +1,5 @@
 import Bytes
+import JSONParsing
 import KafkaClient
 import Platform
 import Schemas
@@ -6,7 +7,7 @@ import Schemas
 /// A record of the input, with the parts that are still JSON.
 struct RecordDraft: Sendable {
     /// How a part is to be encoded.
-    struct Encoding: Sendable {
+    struct Encoding: Sendable, Hashable {
         let part: RecordPart
         let schema: SchemaName
         var messageName: String?
@@ -17,13 +18,21 @@ struct RecordDraft: Sendable {
 }
 
 /// Encodes JSON by registered schemas, in Confluent's framing.
-struct RecordEncoder {
+final class RecordEncoder {
     /// The records before the first one that fails, and that one's error.
     typealias Encoded = (messages: [TopicProducer.Message], failure: CommandError?)
 
     let schemas: SchemaCache
     /// Whether a schema that was not named by its GUID is put into a header too.
-    let usesHeaders: Bool
+    private let usesHeaders: Bool
+    private let output: Output
+    private var warnings: Set<String> = []
+
+    init(_ context: CommandContext, usesHeaders: Bool) {
+        schemas = SchemaCache(context)
+        self.usesHeaders = usesHeaders
+        output = context.output
+    }
 
     func encode(_ drafts: [RecordDraft]) async -> Encoded {
         guard drafts.contains(where: { !$0.encodings.isEmpty }) else {
@@ -37,6 +46,14 @@ struct RecordEncoder {
                 entries[name] = .failure(CommandError(error))
                 break
             }
+        }
+        for encoding in drafts.flatMap(\.encodings).distinct {
+            guard let schema = try? entries[encoding.schema]?.get().schema,
+                let name = encoding.messageName,
+                schema.ambiguousMessages.contains(where: { ".\($0)".hasSuffix(".\(name)") }),
+                let warning = schema.warning, warnings.insert(warning).inserted
+            else { continue }
+            output.warn(warning)
         }
         return await schemas.worker.run { [entries, usesHeaders] in
             var messages: [TopicProducer.Message] = []
@@ -69,12 +86,18 @@ struct RecordEncoder {
         do {
             payload = try entry.schema.encode(json: json, messageName: encoding.messageName)
         } catch {
-            throw CommandError("the \(part) does not fit \(encoding.schema): \(error)")
+            let parsed = try? ExactJSON(parsing: json, maxDepth: SchemaLimits.standard.depth)
+            let remedy = "write one JSON value per line, or one in all with --input whole"
+            throw CommandError(
+                "the \(part) does not fit \(encoding.schema): \(error)",
+                remedy: parsed == nil ? remedy : nil
+            )
         }
         // A header that came with the record would outrank the new identifier.
         message.headers.removeAll { $0.key == part.schemaHeader }
         let guid = entry.registered.guid.map(SchemaIdentifier.guid)
-        guard usesHeaders || guid.map(SchemaName.identifier) == encoding.schema else {
+        let isNamedByGUID = if case .identifier(.guid, _) = encoding.schema { true } else { false }
+        guard usesHeaders || isNamedByGUID else {
             let id = try RegistryClient.required(entry.registered.id, "id")
             return message[part] = ByteSlice(SchemaIdentifier.id(id).bytes + payload)
         }

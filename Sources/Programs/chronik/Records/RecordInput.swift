@@ -1,3 +1,4 @@
+import Arguments
 import Authentication
 import Bytes
 import JSONParsing
@@ -18,7 +19,10 @@ struct RecordInput {
 
     private static let members: Set<String> = Set(
         ["topic", "partition", "offset", "timestamp", "headers"]
-            + ["", "_encoding", "_decoded", "_schema_id", "_schema_guid", "_message", "_error"]
+            + [
+                "", "_encoding", "_decoded", "_schema_id", "_schema_guid", "_schema_context",
+                "_message", "_error", "_warning",
+            ]
             .flatMap { ["key" + $0, "value" + $0] }
     )
 
@@ -35,6 +39,15 @@ struct RecordInput {
             let json = try? ExactJSON(parsing: line.array, maxDepth: 8)
         else { return false }
         return ["partition", "offset", "value", "headers"].allSatisfy { json[$0] != nil }
+    }
+
+    /// Whether a line is blank where that is no record, as at the end of a file of JSON lines.
+    func skips(_ line: ByteSlice) -> Bool {
+        let isBlank = line.withUnsafeBytes { $0.allSatisfy { $0 == 0x20 || $0 == 9 || $0 == 13 } }
+        guard isBlank, form != .whole else { return false }
+        if let separator { return line.firstIndex(of: separator) == nil }
+        let isTombstone = sendsTombstones && line.isEmpty
+        return form == .json || !isTombstone && common.encodings.contains { $0.part == .value }
     }
 
     /// An error's message continues "line N".
@@ -130,9 +143,13 @@ struct RecordInput {
                 remedy: "add \(part)_schema_id to it, or give --\(part)-schema"
             )
         }
-        draft.encodings.append(
-            .init(part: part, schema: .identifier(identifier), messageName: messageName)
-        )
+        let given = json["\(part)_schema_context"]
+        let context = given?.stringValue.flatMap(ContextSearch.kind.parse)
+        guard given == nil || context != nil else {
+            throw CommandError("has a \(part)_schema_context that is no context, such as .plant")
+        }
+        let schema = SchemaName(identifier, in: context)
+        draft.encodings.append(.init(part: part, schema: schema, messageName: messageName))
     }
 
     /// Anything but a string or null stands for its own text.

@@ -3,6 +3,7 @@ import Bytes
 import KafkaClient
 import KafkaProtocol
 import Platform
+import SchemaRegistry
 import Schemas
 
 /// Prints records by a template or as JSON, up to a number of them.
@@ -49,7 +50,7 @@ struct RecordPrinter {
         let printed = records.prefix(left)
         var rest = printed
         while !rest.isEmpty {
-            let outcomes = try await decoder?.decode(rest)
+            let outcomes = try await decoder?.decode(rest, of: partition.topic)
             let group = rest.prefix(outcomes?.count ?? rest.count)
             var text: [UInt8] = []
             for (index, record) in group.enumerated() {
@@ -81,19 +82,31 @@ struct RecordPrinter {
         var record = record
         for (part, outcome) in outcomes {
             switch outcome {
-            case .decoded(let payload, _):
+            case .decoded(let payload, _, _):
                 record[part] = ByteSlice(TerminalText.json(text: payload.json))
+                guard let warning = payload.warning else { continue }
+                warn(of: part, in: record, of: partition, "is decoded, but \(warning)")
             case .failed(let reason):
-                warnings += 1
-                if warnings <= Self.maxWarnings {
-                    let place = "offset \(record.offset.rawValue) of \(partition)"
-                    output.warn("the \(part) at \(place) is shown as bytes: \(reason)")
-                } else if warnings == Self.maxWarnings + 1 {
-                    output.warn("more are shown as bytes; --format json has every reason")
-                }
+                warn(of: part, in: record, of: partition, "is shown as bytes: \(reason)")
             }
         }
         return record
+    }
+
+    private mutating func warn(
+        of part: RecordPart,
+        in record: Record,
+        of partition: TopicPartition,
+        _ predicate: String
+    ) {
+        warnings += 1
+        if warnings <= Self.maxWarnings {
+            output.warn(
+                "the \(part) at offset \(record.offset.rawValue) of \(partition) \(predicate)"
+            )
+        } else if warnings == Self.maxWarnings + 1 {
+            output.warn("more are shown as bytes or have a warning; --format json has every reason")
+        }
     }
 
     /// The bytes stay beside what they mean, so that `produce` can write them again.
@@ -107,12 +120,16 @@ struct RecordPrinter {
         for (part, outcome) in outcomes {
             func add(_ suffix: String, _ json: String) { text += ",\"\(part)_\(suffix)\":\(json)" }
             switch outcome {
-            case .decoded(let payload, let identifier):
+            case .decoded(let payload, let identifier, let context):
                 switch identifier {
                 case .id(let id): add("schema_id", "\(id)")
                 case .guid(let guid): add("schema_guid", "\"\(guid)\"")
                 }
+                if context != QualifiedSubject.defaultContext {
+                    add("schema_context", JSONText.quoted(context))
+                }
                 if let name = payload.messageName { add("message", JSONText.quoted(name)) }
+                if let warning = payload.warning { add("warning", JSONText.quoted(warning)) }
                 add("decoded", payload.json)
             case .failed(let reason): add("error", JSONText.quoted(reason))
             }

@@ -1,11 +1,14 @@
 import Arguments
 import HTTP
 import Platform
+import SchemaRegistry
 import Schemas
 
 /// How a command line or a record names a schema.
 enum SchemaName: Hashable, Sendable, CustomStringConvertible {
-    case identifier(SchemaIdentifier)
+    /// As in the API, `subject` says where to look: `:.plant:` is a context, and a topic's subject
+    /// stands for the context in which it has the id. Without one, an id is in the default context.
+    case identifier(SchemaIdentifier, subject: String? = nil)
     /// Without a version, the latest.
     case subject(String, version: Int32?)
 
@@ -13,33 +16,59 @@ enum SchemaName: Hashable, Sendable, CustomStringConvertible {
         "SCHEMA",
         expected: "SUBJECT, SUBJECT:VERSION, an id or a GUID"
     ) { text in
-        if let id = Int32(text) { return .identifier(.id(id)) }
-        if let guid = SchemaGUID(text) { return .identifier(.guid(guid)) }
-        return text.isEmpty ? nil : versioned(text)
+        let qualified = QualifiedSubject(text)
+        let context = qualified.name == text ? nil : qualified.context
+        if let id = Int32(qualified.name) { return SchemaName(.id(id), in: context) }
+        if let guid = SchemaGUID(qualified.name) { return SchemaName(.guid(guid), in: context) }
+        return qualified.name.isEmpty ? nil : versioned(text)
+    }
+
+    init(_ identifier: SchemaIdentifier, in context: String?) {
+        self = .identifier(identifier, subject: context.map { ":\($0):" })
     }
 
     /// `SUBJECT:VERSION`; a subject may contain colons itself.
     static func versioned(_ text: String) -> SchemaName {
-        guard let colon = text.lastIndex(of: ":"), colon != text.startIndex,
-            case let suffix = text[colon...].dropFirst(), suffix == "latest" || Int32(suffix) != nil
+        guard let colon = text.lastIndex(of: ":"), case let subject = String(text[..<colon]),
+            !QualifiedSubject(subject).name.isEmpty, case let suffix = text[colon...].dropFirst(),
+            suffix == "latest" || Int32(suffix) != nil
         else { return .subject(text, version: nil) }
-        return .subject(String(text[..<colon]), version: Int32(suffix))
+        return .subject(subject, version: Int32(suffix))
+    }
+
+    /// The context that an identifier is given with.
+    var context: String? {
+        guard case .identifier(_, let subject?) = self, case let given = QualifiedSubject(subject),
+            given.name.isEmpty
+        else { return nil }
+        return given.context
     }
 
     var description: String {
-        switch self {
-        case .identifier(.id(let id)): "schema \(id)"
-        case .identifier(.guid(let guid)): "schema \(guid)"
+        let prefix = context.map { QualifiedSubject(context: $0, name: "").text } ?? ""
+        return switch self {
+        case .identifier(.id(let id), _): "schema \(prefix)\(id)"
+        case .identifier(.guid(let guid), _): "schema \(prefix)\(guid)"
         case .subject(let name, let version): "\(name):\(version.map { "\($0)" } ?? "latest")"
         }
     }
 
-    fileprivate var path: [String] {
+    var path: [String] {
         switch self {
-        case .identifier(.id(let id)): ["schemas", "ids", "\(id)"]
-        case .identifier(.guid(let guid)): ["schemas", "guids", "\(guid)"]
+        case .identifier(.id(let id), _): ["schemas", "ids", "\(id)"]
+        case .identifier(.guid(let guid), _): ["schemas", "guids", "\(guid)"]
         case .subject(let name, let version):
             ["subjects", name, "versions", version.map { "\($0)" } ?? "latest"]
+        }
+    }
+
+    /// A version that is given by its number is found after a soft deletion too.
+    var query: [String: String] {
+        switch self {
+        case .identifier(.id, let subject?) where context != QualifiedSubject.defaultContext:
+            ["subject": subject]
+        case .subject(_, let version?) where version > 0: ["deleted": "true"]
+        default: [:]
         }
     }
 }
@@ -60,6 +89,8 @@ struct RegisteredSchema: Sendable {
     var guid: SchemaGUID?
     var subject: String?
     var version: Int32?
+    /// Of its id, and of the references that name none.
+    var context = QualifiedSubject.defaultContext
 
     /// The members that a request and a response share.
     var members: [(name: String, value: JSONValue)] {
@@ -81,11 +112,8 @@ extension JSONValue {
 }
 
 extension RegistryClient {
-    /// A version that is given by its number is found after a soft deletion too.
     func schema(_ name: SchemaName) async throws -> RegisteredSchema {
-        var query: [String: String] = [:]
-        if case .subject(_, let version?) = name, version > 0 { query["deleted"] = "true" }
-        let json = try await send(.get, name.path, query: query)
+        let json = try await send(.get, name.path, query: name.query)
         let type = SchemaType(rawValue: json["schemaType"]?.stringValue ?? "AVRO")
         var schema = RegisteredSchema(
             type: try Self.required(type, "schemaType"),
@@ -104,12 +132,24 @@ extension RegistryClient {
                 )
             )
         }
+        var subject = schema.subject
         switch name {
-        case .identifier(.id(let id)): schema.id = id
-        case .identifier(.guid(let guid)): schema.guid = guid
-        case .subject: break
+        case .identifier(.id(let id), _): schema.id = id
+        case .identifier(.guid(let guid), _): schema.guid = guid
+        case .subject(let asked, _): subject = subject ?? asked
         }
+        schema.context = name.context ?? QualifiedSubject(subject ?? "").context
         return schema
+    }
+
+    /// A member of the `config` or `mode` that holds for a subject, or without one by default.
+    func inherited(_ member: String, at route: String, of subject: String?) async throws -> String {
+        var value: JSONValue?
+        if let subject {
+            value = try await find([route, subject], query: ["defaultToGlobal": "true"])?[member]
+        }
+        if value == nil { value = try await send(.get, [route])[member] }
+        return try Self.required(value?.stringValue, member)
     }
 
     /// In ascending order.

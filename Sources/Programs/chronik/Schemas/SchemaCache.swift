@@ -1,4 +1,6 @@
+import Configuration
 import Platform
+import SchemaRegistry
 import Schemas
 
 /// Fetches schemas with their references, and keeps them parsed.
@@ -24,9 +26,10 @@ final class SchemaCache {
     private var entries: [SchemaName: Result<Entry, Unusable>] = [:]
     private var textBytes = 0
 
-    /// Looks for the registry only once a schema is needed.
-    init(_ context: CommandContext) {
+    /// Without `registry`, it looks for one only once a schema is needed.
+    init(_ context: CommandContext, registry: RegistryClient? = nil) {
         self.context = context
+        client = registry
         worker = context.platform.makeWorker(name: "schemas")
     }
 
@@ -37,6 +40,12 @@ final class SchemaCache {
         }
         var fetchesLeft = SchemaLimits.standard.references + 1
         return try await entry(name, fetchesLeft: &fetchesLeft)
+    }
+
+    /// For a schema that need not be registered.
+    func parsed(_ schema: RegisteredSchema) async throws -> Schema {
+        var fetchesLeft = SchemaLimits.standard.references
+        return try await parsed(schema, fetchesLeft: &fetchesLeft)
     }
 
     /// The count also ends a cycle of references.
@@ -54,6 +63,9 @@ final class SchemaCache {
             let message = "\(name): \(refusal.message)"
             let named = CommandError(message, remedy: error.remedy, exitCode: error.exitCode)
             result = .failure(Unusable(commandError: named))
+        } catch let ambiguity as IDCandidate.Ambiguity {
+            let message = "\(name): \(ambiguity); choose with --context"
+            result = .failure(Unusable(commandError: CommandError(message)))
         } catch let error as SchemaError {
             result = .failure(Unusable(commandError: CommandError("\(name): \(error)")))
         }
@@ -70,17 +82,59 @@ final class SchemaCache {
         let registry: RegistryClient
         if let client { registry = client } else { registry = try await RegistryClient(context) }
         client = registry
-        let registered = try await registry.schema(name)
+        let registered = try await fetch(name, from: registry)
         textBytes += registered.text.utf8.count
+        return Entry(
+            registered: registered,
+            schema: try await parsed(registered, fetchesLeft: &fetchesLeft)
+        )
+    }
+
+    private func fetch(
+        _ name: SchemaName,
+        from registry: RegistryClient
+    ) async throws -> RegisteredSchema {
+        // A registry puts every request to `URL/contexts/NAME` into that context.
+        let url = try ConnectionOptions(context)[.registry] ?? ""
+        guard case .identifier(let identifier, let subject) = name,
+            !url.split(separator: "/").contains("contexts")
+        else { return try await registry.schema(name) }
+        let search = ContextSearch(registry: registry)
+        var name = name
+        if let subject, name.context == nil,
+            let found = try await search.context(of: identifier, for: subject)
+        {
+            name = SchemaName(identifier, in: found)
+        }
+        var registered = try await registry.schema(name)
+        // A GUID may be in several contexts, in each of which its references name other schemas.
+        guard case .guid(let guid) = identifier, !registered.references.isEmpty,
+            case let all = try await search.contexts(of: guid), !all.isEmpty
+        else { return registered }
+        let possible = all.filter { $0 == name.context ?? $0 }
+        guard possible.count == 1 else {
+            let message = "\(name) has references, and is in the contexts \(all)"
+            let remedy = "name one of them, as in :\(all[0]):\(guid)"
+            throw Unusable(commandError: CommandError(message, remedy: remedy))
+        }
+        registered.context = possible[0]
+        return registered
+    }
+
+    private func parsed(
+        _ registered: RegisteredSchema,
+        fetchesLeft: inout Int
+    ) async throws -> Schema {
         var references: [SchemaReference] = []
         for reference in registered.references {
-            let target = SchemaName.subject(reference.subject, version: reference.version)
+            let subject = QualifiedSubject(reference.subject, in: registered.context).text
+            let target = SchemaName.subject(subject, version: reference.version)
             let found = try await entry(target, fetchesLeft: &fetchesLeft)
             references.append(SchemaReference(name: reference.name, schema: found.schema))
         }
         let parsed = await worker.run { [references] in
             Result { try Schema(registered.type, text: registered.text, references: references) }
         }
-        return Entry(registered: registered, schema: try parsed.get())
+        return try parsed.get()
     }
 }

@@ -2,6 +2,7 @@ import Arguments
 import Configuration
 import HTTP
 import Platform
+import SchemaRegistry
 import Schemas
 
 /// A schema in a file, for `register` and `check`.
@@ -47,13 +48,20 @@ enum SchemaFile {
         }
         let text = try TextFile.read(path == "-" ? "/dev/stdin" : path)
         var schema = RegisteredSchema(type: type, text: text)
+        schema.context = QualifiedSubject(context.arguments[SchemaCommands.subject]).context
         let registry = try await RegistryClient(context)
         for (name, target) in context.arguments.all(reference) {
-            let found = try await registry.schema(.versioned(target))
+            guard case .subject(let written, let version) = SchemaName.versioned(target) else {
+                preconditionFailure("\(target) is not a subject")
+            }
+            let asked = QualifiedSubject(written, in: schema.context).text
+            let found = try await registry.schema(.subject(asked, version: version))
+            let subject = try RegistryClient.required(found.subject, "subject")
             schema.references.append(
                 .init(
                     name: name,
-                    subject: try RegistryClient.required(found.subject, "subject"),
+                    // The spelling is part of the schema, so it stays as other tools would send it.
+                    subject: subject == asked ? written : subject,
                     version: try RegistryClient.required(found.version, "version")
                 )
             )
@@ -72,7 +80,7 @@ enum SchemaRegister: Command {
     static let spec = CommandSpec(
         "register",
         "Adds a schema to a subject, and prints its id and version.",
-        details: "A schema that the subject has already keeps its version.",
+        details: "A schema that the subject has already keeps its version. It warns as check does.",
         parameters: SchemaFile.parameters + [id, version]
     )
 
@@ -101,10 +109,16 @@ enum SchemaRegister: Command {
             let found = try? await registry.send(.post, path, query: query, body: body)
             version = found?["version"]?.int32Value
         }
+        let earlier = ((try? await registry.liveVersions(of: subject)) ?? [])
+            .filter { $0 < version ?? 0 }
+        let warnings = await SchemaRisks(subject: subject, registry: registry, context: context)
+            .warnings(for: schema, against: earlier)
+        for warning in warnings { context.output.warn(warning) }
         context.output.print(
             "Schema \(id) is \(version.map { "version \($0)" } ?? "a version") of \(subject).",
             json: .object([
                 "subject": .string(subject), "version": .optional(version), "id": .integer(id),
+                "warnings": .array(warnings.map { .string($0) }),
             ])
         )
     }
@@ -119,7 +133,11 @@ enum SchemaCheck: Command {
     static let spec = CommandSpec(
         "check",
         "Says whether a schema is compatible with a subject, and if not, why.",
-        details: "It registers nothing. Exits with 1 if the schema is not compatible.",
+        details: """
+            It registers nothing. Exits with 1 if the schema is not compatible. It warns if a \
+            compatible one may give wrong values, as with another scale of a decimal, and if the \
+            subject has no versions.
+            """,
         parameters: SchemaFile.parameters + [against]
     )
 
@@ -139,9 +157,21 @@ enum SchemaCheck: Command {
             "is_compatible"
         )
         let reasons = verdict["messages"]?.arrayValue ?? []
+        var warnings: [String] = []
+        if isCompatible {
+            let risks = SchemaRisks(subject: subject, registry: registry, context: context)
+            var versions = arguments[against].map { [$0] }
+            if versions == nil { versions = try? await registry.liveVersions(of: subject) }
+            if versions == [] { warnings.append(await risks.warningOfNoVersions()) }
+            warnings += await risks.warnings(for: schema, against: versions ?? [])
+        }
+        for warning in warnings { output.warn(warning) }
         output.print(
             "The schema is \(isCompatible ? "" : "not ")compatible with \(subject).",
-            json: .object(["compatible": .bool(isCompatible), "reasons": .array(reasons)])
+            json: .object([
+                "compatible": .bool(isCompatible), "reasons": .array(reasons),
+                "warnings": .array(warnings.map { .string($0) }),
+            ])
         )
         if output.format == .table {
             for reason in reasons { output.print("  " + (reason.stringValue ?? ""), json: reason) }

@@ -8,7 +8,7 @@ private struct RegistrySetting {
     static let subject = Positional(
         .name("SUBJECT"),
         count: .optional,
-        "The subject [the registry's default]."
+        "The subject, or a context such as :.plant: [the registry's default]."
     )
     static let unset = Flag("--unset", "Return to the default.")
 
@@ -34,15 +34,20 @@ private struct RegistrySetting {
         if let value {
             let body = JSONValue.object([(name: members.written, value: .string(value))])
             try await registry.send(.put, path, query: query, body: body)
-        } else if isUnset, try await registry.find(path) != nil {
-            try await registry.send(.delete, path)
+        } else if isUnset, let all = try await registry.find(path)?.members {
+            // A deletion would take a subject's alias, metadata and rules along.
+            let hasMore = all.contains { $0.name != members.read }
+            let body = JSONValue.object([(name: members.written, value: .null)])
+            try await registry.send(hasMore ? .put : .delete, path, body: hasMore ? body : nil)
         }
         let own = subject.isEmpty ? nil : try await registry.find(path)?[members.read]
-        var shown = own
-        if own == nil { shown = try await registry.send(.get, [route])[members.read] }
+        var shown = own?.stringValue
+        if shown == nil {
+            shown = try await registry.inherited(members.read, at: route, of: subject.first)
+        }
         let row: [Cell] = [
             .text(subject.first),
-            .text(try RegistryClient.required(shown?.stringValue, members.read)),
+            .text(shown),
             own == nil ? "default" : "subject",
         ]
         var details = Details([:])

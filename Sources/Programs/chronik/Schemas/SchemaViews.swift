@@ -9,7 +9,10 @@ enum SchemaCommands {
             CommandSpec(
                 "schema",
                 "Manages the schemas of a registry.",
-                details: "It works with any registry that has Confluent's HTTP API."
+                details: """
+                    It works with any registry that has Confluent's HTTP API. A context goes before \
+                    a subject or an id, as in :.plant:orders-value and :.plant:7.
+                    """
             ),
             [
                 .command(SchemaSubjects.self), .command(SchemaVersions.self),
