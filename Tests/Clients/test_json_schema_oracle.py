@@ -1,5 +1,6 @@
 """Our JSON Schema against the library jsonschema, on seeded schemas and documents."""
 
+import base64
 import copy
 import json
 import random
@@ -111,17 +112,22 @@ def test_seeded_documents_are_valid_exactly_if_the_library_says_so(library):
         assert response.get("kind") == (None if is_valid else "invalidData"), json.dumps(case)
 
 
-def test_a_compatible_reader_allows_the_documents_that_the_writer_allows():
+@pytest.mark.parametrize("with_risks", [False, True])
+def test_a_compatible_reader_allows_the_documents_that_the_writer_allows(with_risks):
     pairs = []
     for seed in range(300):
-        # The comparison takes the branches of oneOf not to overlap, and these would.
-        generator = Generator(seed, Draft7Validator, left_out=["oneOf"])
+        # The verdict takes the branches of oneOf not to overlap; only a risk says that these do.
+        generator = Generator(seed, Draft7Validator, left_out=[] if with_risks else ["oneOf"])
         new = generator.root()
         old = copy.deepcopy(new)
         generator.change()
         pairs += [(new, old), (old, new)]
-    responses = ask([{"schema": ours(reader), "writer": ours(writer)} for reader, writer in pairs])
+    policy = "LENIENT" if with_risks else "STRICT"
+    responses = ask([{"schema": ours(r), "writer": ours(w), "policy": policy} for r, w in pairs])
     compatible = [p for p, r in zip(pairs, responses, strict=True) if not r["incompatibilities"]]
+    if with_risks:
+        responses = ask([{"schema": ours(r), "risksOf": ours(w)} for r, w in compatible])
+        compatible = [p for p, r in zip(compatible, responses, strict=True) if not r["risks"]]
     assert 0.3 < len(compatible) / len(pairs) < 0.8
     rng = random.Random(0)
     documents = [document(rng) for _ in range(60)]
@@ -129,3 +135,49 @@ def test_a_compatible_reader_allows_the_documents_that_the_writer_allows():
         reader, writer = map(Draft7Validator, pair)
         for value in documents:
             assert reader.is_valid(value) or not writer.is_valid(value), json.dumps([*pair, value])
+
+
+def dynamic_resources(rng):
+    """Resources that lead to each other, most of which give the anchor a type of their own."""
+
+    def resource(name):
+        anchor = rng.choice(["$dynamicAnchor", "$dynamicAnchor", "$anchor"])
+        return {
+            "$id": f"https://example.invalid/{name}",
+            "$defs": {"t": {anchor: "t", "type": rng.sample(TYPES, 4)}},
+            "items": {"$dynamicRef": "#t"},
+            "properties": {key: {"$ref": rng.choice(NAMES)} for key in NAMES},
+        }
+
+    return {
+        "$schema": Draft202012Validator.META_SCHEMA["$id"],
+        "$id": "https://example.invalid/root",
+        "$defs": {name: resource(name) for name in NAMES},
+        "$ref": "a",
+    }
+
+
+def test_dynamic_references_resolve_as_in_the_library():
+    rng = random.Random(0)
+    cases = []
+    for _ in range(200):
+        value = [document(rng, 1)]
+        for _ in range(rng.randrange(4)):
+            value = {rng.choice(NAMES): value}
+        cases.append((dynamic_resources(rng), value))
+    expected = [Draft202012Validator(root).is_valid(value) for root, value in cases]
+    assert 0.3 < sum(expected) / len(cases) < 0.8
+    responses = ask([{"schema": ours(root), "json": json.dumps(value)} for root, value in cases])
+    for case, response, is_valid in zip(cases, responses, expected, strict=True):
+        assert response.get("kind") == (None if is_valid else "invalidData"), json.dumps(case)
+
+
+def test_no_value_changes_on_its_way():
+    numbers = "[-0,1.10,1E+2,1e-400,9007199254740993,0.1000000000000000055511151231257827]"
+    texts = ["\ufeff", "\0\x1f\x7f", "\u2028", "\U0001f600", '"1\\', "e\u0301", "\xe9"]
+    text = json.dumps([texts, dict.fromkeys(texts[2:], 1), "N"]).replace('"N"', numbers)
+    [encoded] = ask([{"schema": ours(True), "json": text}])
+    [decoded] = ask([{"schema": ours(True), "payload": encoded["payload"]}])
+    for result in (base64.b64decode(encoded["payload"]), decoded["json"]):
+        digits = {"parse_int": str, "parse_float": str}
+        assert json.loads(result, **digits) == json.loads(text, **digits)

@@ -2,9 +2,9 @@ import Schemas
 import Testing
 
 /// Single quotes stand for double ones.
-private func quoted(_ text: String) -> String { String(text.map { $0 == "'" ? "\"" : $0 }) }
+func quoted(_ text: String) -> String { String(text.map { $0 == "'" ? "\"" : $0 }) }
 
-private func json(
+func json(
     _ text: String,
     _ references: KeyValuePairs<String, Schema> = [:]
 ) throws -> Schema {
@@ -15,9 +15,9 @@ private func json(
     )
 }
 
-private let draft4 = "'$schema':'http://json-schema.org/draft-04/schema#'"
-private let draft2020 = "'$schema':'https://json-schema.org/draft/2020-12/schema'"
-private let closed = "'additionalProperties':false"
+let draft4 = "'$schema':'http://json-schema.org/draft-04/schema#'"
+let draft2020 = "'$schema':'https://json-schema.org/draft/2020-12/schema'"
+let closed = "'additionalProperties':false"
 
 struct JSONSchemaTests {
     @Test func `scenario 78: recursive JSON Schemas are compared`() throws {

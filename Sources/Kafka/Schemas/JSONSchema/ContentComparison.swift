@@ -105,7 +105,7 @@ final class ContentComparison {
             guard !reasons.isEmpty else { continue }
             let isRemoved = schema == Subschema.nothing && reader.properties[name] == nil
             let isAdded = !isDeclared && theirs.allSatisfy { $0 == Subschema.anything }
-            if isRemoved || isAdded, comparison.tolerance == .lenient { continue }
+            if isRemoved || isAdded, comparison.isLenient(toward: written) { continue }
             if isRemoved { return Self.removed }
             if isAdded {
                 return .init(
@@ -165,7 +165,7 @@ final class ContentComparison {
                 ? written.parts.compactMap(\.unevaluatedProperties).first : nil
             choices = [(rest ?? Subschema.anything, written.parts.flatMap(\.patternProperties))]
         }
-        if comparison.tolerance == .lenient,
+        if comparison.isLenient(toward: written),
             schema == Subschema.nothing || choices.allSatisfy({ $0.rest == Subschema.anything })
         {
             return []

@@ -20,11 +20,12 @@ final class JSONSchemaComparison {
         let types: JSONTypes
         let isBranchOfAnyOf: Bool
         let isReversed: Bool
+        let tolerance: Tolerance
     }
 
     private(set) var readers: [Subschema]
     private(set) var writers: [Subschema]
-    let tolerance: Tolerance
+    private(set) var tolerance: Tolerance
     var budget: Budget
     private var verdicts = Verdicts<Pair>()
     /// Below `not`, the two schemas change their roles.
@@ -71,7 +72,8 @@ final class JSONSchemaComparison {
             writer: written.indexes,
             types: written.types,
             isBranchOfAnyOf: written.isBranchOfAnyOf,
-            isReversed: isReversed
+            isReversed: isReversed,
+            tolerance: tolerance
         )
         if let known = verdicts[pair] { return known }
         let mark = verdicts.begin(pair)
@@ -82,7 +84,13 @@ final class JSONSchemaComparison {
             let split = written.indexes.first(where: { writers[$0].alternatives != nil })
         {
             found = []
-            for branch in writers[split].alternatives?.branches ?? [] where found.isEmpty {
+            let (branches, outer) = (writers[split].alternatives?.branches ?? [], tolerance)
+            defer { tolerance = outer }
+            // Leniently, any open object reads any other, which would hide the loss of a branch.
+            if tolerance == .lenient, try branchCount(of: reader) < branches.count {
+                tolerance = .strict
+            }
+            for branch in branches where found.isEmpty {
                 found = try compare(
                     reader,
                     written.adding([branch], replacing: split, of: writers, &budget)
@@ -91,6 +99,16 @@ final class JSONSchemaComparison {
         }
         verdicts.finish(mark, with: found)
         return found
+    }
+
+    private func branchCount(of reader: Int) throws(SchemaError) -> Int {
+        let parts = try WrittenValues().adding([reader], of: readers, &budget).parts
+        return parts.compactMap { $0.alternatives?.branches.count }.max() ?? 1
+    }
+
+    /// The branches of a writer may name properties, so leniency waits until each is compared.
+    func isLenient(toward written: WrittenValues) -> Bool {
+        tolerance == .lenient && written.parts.allSatisfy { $0.alternatives == nil }
     }
 
     /// A writer with a list of values needs no reasoning: each is validated.

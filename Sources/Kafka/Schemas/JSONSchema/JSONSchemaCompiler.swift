@@ -125,7 +125,9 @@ struct JSONSchemaCompiler {
         let scope = try enter(location, node: index, from: outer)
         location.compiled = (index, scope)
         linker.resources[index] = scope.resource
-        do { nodes[index] = try read(location, node: index, in: scope) } catch {
+        do {
+            nodes[index] = try read(location, node: index, isSimple: form != nil, in: scope)
+        } catch {
             linker.errors[index] = error
             throw error
         }
@@ -136,6 +138,7 @@ struct JSONSchemaCompiler {
     private mutating func read(
         _ location: SchemaLocation,
         node index: Int,
+        isSimple: Bool,
         in scope: Scope
     ) throws(SchemaError) -> Subschema {
         try readDefinitions(of: location, in: scope)
@@ -168,6 +171,7 @@ struct JSONSchemaCompiler {
                 hasNewSyntax = true
             }
             try readValues(of: location, into: &node, in: scope)
+            guard !isSimple else { return node }
             try readCombinations(of: location, into: &node, in: scope)
             try readItems(of: location, into: &node, in: scope)
             try readProperties(of: location, into: &node, in: scope)

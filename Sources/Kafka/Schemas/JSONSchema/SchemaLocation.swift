@@ -45,8 +45,15 @@ final class SchemaLocation {
 
     /// Most objects have a few members, for which a search is quicker than a hash.
     subscript(name: String) -> SchemaLocation? {
-        guard members.count <= 16 else { return byName[PropertyName(name)] }
-        return members.first { PropertyName($0.name) == PropertyName(name) }?.value
+        let members = members
+        guard members.count <= 8, name.utf8.count <= 32 else { return byName[PropertyName(name)] }
+        var position = 0
+        while position < members.count {
+            let (key, value) = members[position]
+            if key == name, PropertyName(key) == PropertyName(name) { return value }
+            position += 1
+        }
+        return nil
     }
 
     /// One step of a JSON pointer (RFC 6901).

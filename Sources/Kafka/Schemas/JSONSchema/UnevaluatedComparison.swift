@@ -51,7 +51,7 @@ struct UnevaluatedComparison {
             mine.dropFirst().allSatisfy({ Self.otherProperties($0) == nil })
         else { return [] }
         let bounding = written.parts.filter { Self.otherProperties($0) != nil }
-        if comparison.tolerance == .lenient,
+        if comparison.isLenient(toward: written),
             schema == Subschema.nothing
                 || bounding.allSatisfy({ Self.otherProperties($0) == Subschema.anything })
         {
