@@ -72,14 +72,6 @@ LIBRARY_ERRORS = [
         record("Old"),
         False,
     ),
-    ("Decimal: two decimals match if their scales match", money(9, 3), money(9, 2), False),
-    ("Decimal: and their precisions", money(4, 2), money(9, 2), False),
-    (
-        "Records: a default is a value of its field's type, or there is nothing to fill in",
-        record("R", ("f", "string", {"default": None})),
-        record("R"),
-        False,
-    ),
     (
         # The library keeps its verdict on S, which assumed that the two R would resolve.
         "Schema Resolution: fields are resolved recursively, and an int does not read a long",
@@ -98,6 +90,56 @@ LIBRARY_ERRORS = [
 def test_the_specification_decides_where_the_library_is_wrong(rule, reader, writer, verdict):
     assert our_verdicts([(reader, writer)]) == [verdict], rule
     assert library_verdict(reader, writer) != verdict
+
+
+@pytest.mark.parametrize(
+    "reader, writer, risk",
+    [
+        (money(9, 3), money(9, 2), "DECIMAL_SCALE_CHANGED"),
+        (money(4, 2), money(9, 2), "DECIMAL_PRECISION_DECREASED"),
+        (record("R", ("f", "string", {"default": None})), record("R"), "UNUSABLE_DEFAULT"),
+    ],
+)
+def test_what_the_library_overlooks_is_compatible_with_a_risk(reader, writer, risk):
+    assert our_verdicts([(reader, writer)]) == [library_verdict(reader, writer)] == [True]
+    (response,) = ask([{"schema": ours(reader), "risksOf": ours(writer)}])
+    assert [found["rule"] for found in response["risks"]] == [risk]
+
+
+def payload_of(data):
+    out = io.BytesIO()
+    avro.io.BinaryEncoder(out).write_bytes(data)
+    return base64.b64encode(out.getvalue()).decode()
+
+
+def test_decimals_of_every_length_equal_pythons_integers():
+    numbers = [
+        sign * (base**power + step)
+        for base, powers in ((2, range(0, 990, 7)), (10, range(0, 300, 13)))
+        for power in powers
+        for step in (-1, 0, 1)
+        for sign in (1, -1)
+    ]
+    source = ours(money(300, 5))
+    texts = [format(decimal.Decimal(f"{number}e-5"), "f") for number in numbers]
+    payloads = [
+        payload_of(number.to_bytes(max(number, ~number).bit_length() // 8 + 1, "big", signed=True))
+        for number in numbers
+    ]
+    assert [r["payload"] for r in ask([{"schema": source, "json": t} for t in texts])] == payloads
+    assert [r["json"] for r in ask([{"schema": source, "payload": p} for p in payloads])] == texts
+
+
+@pytest.mark.parametrize(
+    "type", [money(2, 1), money(0, 0), {**money(0, 0), "logicalType": "big-decimal"}]
+)
+def test_bytes_that_are_no_decimal_are_produced_again(type):
+    seeded = random.Random(1)
+    values = [b"", b"12.50", b"1,50", b"$5"] + [b"1" + seeded.randbytes(2) for _ in range(200)]
+    payloads = [payload_of(value) for value in values]
+    printed = ask([{"schema": ours(type), "payload": payload} for payload in payloads])
+    again = ask([{"schema": ours(type), "json": response["json"]} for response in printed])
+    assert [response["payload"] for response in again] == payloads
 
 
 def comparable(value):

@@ -23,14 +23,42 @@ enum SchemaChecks {
             let again = try? Schema(type, text: printed, references: references)
             require(again?.normalizedText == schema.normalizedText, "another schema: \(printed)")
         }
+        _ = try? schema.validate(limits: limits)
+        resolve(schema)
+        changeTags(of: schema)
         return schema
+    }
+
+    /// Written out, an Avro schema is the same one and needs no references.
+    private static func resolve(_ schema: Schema) {
+        guard schema.type == .avro, let text = try? schema.text(as: .resolved, limits: limits),
+            let form = try? schema.resolvedCanonicalForm(limits: limits)
+        else { return }
+        do {
+            let again = try Schema(.avro, text: text).resolvedCanonicalForm()
+            require(again == form, "\(form) became \(again)")
+        } catch {
+            require(error.reason.hasPrefix("JSON nested deeper"), "\(text) is refused: \(error)")
+        }
+    }
+
+    private static func changeTags(of schema: Schema) {
+        guard var entity = try? schema.taggedEntities(limits: limits).first else { return }
+        entity.tags = ["added"]
+        guard let text = try? schema.text(after: [.add(entity)], limits: limits) else { return }
+        let tagged = try? Schema(schema.type, text: text, references: schema.references)
+            .taggedEntities()
+        require(tagged?.contains { $0.tags.contains("added") } == true, "no tag in \(text)")
     }
 
     static func compare(_ reader: Schema, _ writer: Schema) {
         guard let found = try? reader.incompatibilities(reading: writer, limits: limits) else {
             return
         }
-        require(reader !== writer || found.isEmpty, "a schema cannot read itself: \(found)")
+        _ = try? reader.risks(reading: writer, limits: limits)
+        // An Avro field may have another field's name as an alias.
+        let reads = found.allSatisfy { $0.rule == "AMBIGUOUS_ALIAS" }
+        require(reader !== writer || reads, "a schema cannot read itself: \(found)")
     }
 
     static func decode(_ payload: ArraySlice<UInt8>, with schema: Schema) {

@@ -24,6 +24,22 @@ enum SchemaSeeds {
                 #"["B",{"float":0.1},{"int":-70000},true,{"F":"\u0000\u00e9"}]"#
             ),
             seed(
+                "avro-as-written",
+                .avro,
+                #"""
+                /* c */{"type":"record","name":"a.R","doc":"x","doc":"y","fields":[{"name":"u","type":"U",\#
+                "confluent:tags":["t"]},{"name":"v","type":{"type":"fixed","name":"U","size":16,\#
+                "logicalType":"uuid"}},{"name":"f","type":"float","default":"NaN"},{"name":"b","type":\#
+                {"type":"bytes","logicalType":"big-decimal"}},{"name":"d","type":{"type":"fixed","name":"D",\#
+                "size":20,"logicalType":"decimal","precision":45,"scale":3}}]} // c
+                """#,
+                #"{"type":"fixed","name":"a.D","size":20,"logicalType":"decimal","precision":45,"scale":3}"#,
+                #"""
+                {"u":"00010203-0405-0607-0809-0a0b0c0d0e0f","v":{"hex":"30313233343536373839616263646566"},\#
+                "b":-1.50e-3,"d":-1e41}
+                """#
+            ),
+            seed(
                 "avro-empty-items",
                 .avro,
                 #"{"type":"array","items":"null"}"#,

@@ -1,7 +1,7 @@
 import Schemas
 import Testing
 
-private func avro(
+func avro(
     _ text: String,
     _ references: KeyValuePairs<String, Schema> = [:]
 ) throws -> Schema {
@@ -12,7 +12,7 @@ private func avro(
     )
 }
 
-private func record(_ fields: String, name: String = "R") -> String {
+func avroRecord(_ fields: String, name: String = "R") -> String {
     #"{"type":"record","name":"\#(name)","fields":[\#(fields)]}"#
 }
 
@@ -43,7 +43,9 @@ struct AvroTests {
 
     @Test func `scenario 78: recursive Avro schemas are compared`() throws {
         func list(_ type: String) throws -> Schema {
-            try avro(record(#"{"name":"next","type":["null","R"]},{"name":"n","type":"\#(type)"}"#))
+            try avro(
+                avroRecord(#"{"name":"next","type":["null","R"]},{"name":"n","type":"\#(type)"}"#)
+            )
         }
         #expect(try list("long").problems(reading: list("int")) == [])
         #expect(try list("int").problems(reading: list("long")) == ["TYPE_MISMATCH /n"])
@@ -55,7 +57,7 @@ struct AvroTests {
     {
         let field =
             #"{"z":1,"default":0.12345678901234567890,"type":"double","name":"f","a":{"y":"\u0000","x":2}}"#
-        let schema = try avro(record(field, name: "n.R"))
+        let schema = try avro(avroRecord(field, name: "n.R"))
         let start =
             #"{"type":"record","name":"R","namespace":"n","fields":[{"name":"f","type":"double","default":0.12345678901234567890,"#
         #expect(schema.text == start + #""z":1,"a":{"y":"\u0000","x":2}}]}"#)
@@ -72,8 +74,8 @@ struct AvroTests {
 
     @Test func `a type of a reference stays a name, also if two references bring it`() throws {
         let color = #"{"type":"enum","name":"Color","symbols":["RED"]}"#
-        let car = try avro(record(#"{"name":"c","type":\#(color)}"#, name: "Car"))
-        let bus = try avro(record(#"{"name":"c","type":\#(color)}"#, name: "Bus"))
+        let car = try avro(avroRecord(#"{"name":"c","type":\#(color)}"#, name: "Car"))
+        let bus = try avro(avroRecord(#"{"name":"c","type":\#(color)}"#, name: "Bus"))
         let vehicles = try avro(#"["Car","Bus"]"#, ["Car": car, "Bus": bus])
         #expect(vehicles.text == #"["Car","Bus"]"#)
         #expect(try vehicles.decode([2, 0]).json == #"{"Bus":{"c":"RED"}}"#)
@@ -82,14 +84,14 @@ struct AvroTests {
     }
 
     @Test(arguments: [
-        (record(#"{"name":"a","type":"strin"}"#), "at /a: the type strin is unknown"),
-        (record(#"{"name":"a","type":["int","int"]}"#), "at /a: a union holds int twice"),
+        (avroRecord(#"{"name":"a","type":"strin"}"#), "at /a: the type strin is unknown"),
+        (avroRecord(#"{"name":"a","type":["int","int"]}"#), "at /a: a union holds int twice"),
         (
-            record(#"{"name":"a","type":"int"},{"name":"a","type":"int"}"#),
+            avroRecord(#"{"name":"a","type":"int"},{"name":"a","type":"int"}"#),
             "the field a occurs twice"
         ),
-        (record(#"{"name":"a","type":\#(record(""))}"#), "at /a: R is defined twice"),
-        (record("", name: "1st"), #""1st" is not a name"#),
+        (avroRecord(#"{"name":"a","type":\#(avroRecord(""))}"#), "at /a: R is defined twice"),
+        (avroRecord("", name: "1st"), #""1st" is not a name"#),
         (#"{"type":"fixed","name":"F","size":-1}"#, "a fixed needs"),
         (#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#, "the enum's default B"),
         ("{\n\"type\": int}", "invalid JSON at line 2"),
@@ -103,8 +105,8 @@ struct AvroTests {
     @Test func `each incompatibility names its field`() throws {
         func order(_ fields: String) throws -> Schema {
             try avro(
-                record(
-                    #"{"name":"lines","type":{"type":"array","items":\#(record(fields, name: "L"))}}"#
+                avroRecord(
+                    #"{"name":"lines","type":{"type":"array","items":\#(avroRecord(fields, name: "L"))}}"#
                 )
             )
         }
@@ -123,9 +125,9 @@ struct AvroTests {
 
     @Test func `a level decides the directions and the versions that count`() throws {
         let versions = try ["", #"{"name":"a","type":"int","default":0}"#].map {
-            try avro(record($0))
+            try avro(avroRecord($0))
         }
-        let new = try avro(record(#"{"name":"a","type":"long"}"#))
+        let new = try avro(avroRecord(#"{"name":"a","type":"long"}"#))
         let found = try CompatibilityLevel.allCases.map { level in
             try level.violations(of: new, against: versions).map { "\($0.direction) \($0.index)" }
         }
@@ -170,7 +172,7 @@ struct AvroTests {
 
     @Test func `a document may leave out defaults and the names of branches, but no more`() throws {
         let schema = try avro(
-            record(
+            avroRecord(
                 #"{"name":"a","type":["null","int"]},{"name":"b","type":"string","default":"x"}"#
             )
         )
@@ -193,7 +195,7 @@ struct AvroTests {
     @Test func `a block may state its size, and a damaged payload is refused with the place`()
         throws
     {
-        let schema = try avro(record(#"{"name":"a","type":{"type":"array","items":"string"}}"#))
+        let schema = try avro(avroRecord(#"{"name":"a","type":{"type":"array","items":"string"}}"#))
         #expect(try schema.decode([1, 4, 2, 0x61, 0]).json == #"{"a":["a"]}"#)
         for payload: [UInt8] in [[4, 0, 2, 0xff, 0], [4, 0, 0x7e], [4, 0, 1], [4, 0]] {
             #expect(refusal { try schema.decode(payload[...]) }?.place == "/a/1")
@@ -213,11 +215,14 @@ struct AvroTests {
                 == "more than 100 array items take no bytes"
         )
         #expect(
-            reason(record(#"{"name":"r","type":"R"}"#), [])
+            reason(avroRecord(#"{"name":"r","type":"R"}"#), [])
                 == "the nesting is deeper than 200 levels"
         )
-        let doubling = (1...40).reduce(record("", name: "R0")) {
-            record(#"{"name":"a","type":\#($0)},{"name":"b","type":"R\#($1 - 1)"}"#, name: "R\($1)")
+        let doubling = (1...40).reduce(avroRecord("", name: "R0")) {
+            avroRecord(
+                #"{"name":"a","type":\#($0)},{"name":"b","type":"R\#($1 - 1)"}"#,
+                name: "R\($1)"
+            )
         }
         #expect(reason(doubling, []) == "the work takes more than 5000 steps")
         #expect(try avro(doubling).incompatibilities(reading: avro(doubling), limits: limits) == [])

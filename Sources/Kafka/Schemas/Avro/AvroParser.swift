@@ -75,7 +75,8 @@ struct AvroParser {
         if let index = known.first(where: { undefined[$0] == nil }) ?? indexes[name.full] {
             return .named(index)
         }
-        try budget.spend(path.count)
+        // A few bytes of text keep a path and a full name in memory.
+        try budget.spend(path.count + name.full.utf8.count / 4)
         hasForwardReferences = true
         undefined[definitions.count] = path
         return .named(reserve(name))

@@ -102,7 +102,7 @@ struct AvroField: Sendable {
 }
 
 extension [String: Int] {
-    /// Of a field or a symbol. A name that is too long for one is not hashed.
+    /// Of a field or a symbol; a name that is too long for one is not hashed.
     func position(of name: String) -> Int? {
         name.utf8.count <= AvroParser.maxNameBytes ? self[name] : nil
     }

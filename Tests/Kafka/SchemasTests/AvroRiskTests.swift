@@ -1,0 +1,85 @@
+import Schemas
+import Testing
+
+private func decimal(_ precision: Int, _ scale: Int, _ base: String = #""bytes""#) -> String {
+    #"{"type":\#(base),"logicalType":"decimal","precision":\#(precision),"scale":\#(scale)}"#
+}
+
+private func logical(_ base: String, _ name: String, key: String = "logicalType") -> String {
+    #"{"type":"\#(base)","\#(key)":"\#(name)"}"#
+}
+
+private func enumeration(_ name: String, _ rest: String) -> String {
+    #"{"type":"enum","name":"\#(name)","symbols":\#(rest)}"#
+}
+
+struct AvroRiskTests {
+    private static let fixed = #""fixed","name":"F","size":8"#
+    private static let changes: [(String, String, String?)] = [
+        (decimal(12, 2), decimal(10, 2), nil),
+        (decimal(10, 2), decimal(12, 2), "DECIMAL_PRECISION_DECREASED /f"),
+        (#"["null",\#(decimal(12, 4))]"#, decimal(10, 2), "DECIMAL_SCALE_CHANGED /f"),
+        (decimal(12, 4, fixed), decimal(12, 2, fixed), "DECIMAL_SCALE_CHANGED /f"),
+        (#""bytes""#, decimal(10, 2), "LOGICAL_TYPE_CHANGED /f"),
+        (
+            logical("long", "timestamp-micros"), logical("long", "timestamp-millis"),
+            "LOGICAL_TYPE_CHANGED /f"
+        ),
+        (
+            logical("long", "MicroTime", key: "connect.name"),
+            logical("int", "Time", key: "connect.name"), "LOGICAL_TYPE_CHANGED /f"
+        ),
+        (#""int""#, logical("int", "date"), "LOGICAL_TYPE_CHANGED /f"),
+        (#""string""#, logical("string", "uuid"), nil),
+        (#""string""#, #""bytes""#, "BYTES_READ_AS_STRING /f"),
+        (
+            #"{"type":"map","values":"float"}"#, #"{"type":"map","values":"long"}"#,
+            "NUMBER_ROUNDED /f/*"
+        ),
+        (#"["float","long"]"#, #""long""#, nil),
+        (#""double""#, #""int""#, nil),
+        (
+            enumeration("E", #"["A"],"default":"A""#), enumeration("E", #"["A","B"]"#),
+            "ENUM_SYMBOL_REPLACED /f"
+        ),
+        (
+            "[\(enumeration("b.E", #"["A"]"#))]", enumeration("a.E", #"["A"]"#),
+            "UNION_BRANCH_NOT_CHOSEN /f"
+        ),
+        (
+            avroRecord(#"{"name":"d","type":\#(decimal(9, 2)),"default":"0"}"#, name: "I"),
+            avroRecord("", name: "I"), "UNUSABLE_DEFAULT /f/d"
+        ),
+        (
+            avroRecord(
+                #"{"name":"a","type":"int"},{"name":"b","type":"int","aliases":["a"]}"#,
+                name: "I"
+            ),
+            avroRecord(#"{"name":"a","type":"int"}"#, name: "I"), "ALIAS_HIDES_FIELD /f/b"
+        ),
+    ]
+
+    @Test(arguments: changes)
+    func `a compatible change that may give wrong values is a risk`(
+        reader: String,
+        writer: String,
+        risk: String?
+    ) throws {
+        func schema(_ type: String) throws -> Schema {
+            try avro(
+                avroRecord(#"{"name":"next","type":["null","R"]},{"name":"f","type":\#(type)}"#)
+            )
+        }
+        let (read, written) = (try schema(reader), try schema(writer))
+        #expect(try read.problems(reading: written) == [])
+        let found = try read.risks(reading: written).map { "\($0.rule) \($0.path)" }
+        #expect(found == [risk].compactMap { $0 })
+        #expect(try written.risks(reading: written) == [])
+    }
+
+    @Test func `a field that names two of the writer's is incompatible`() throws {
+        let reader = try avro(avroRecord(#"{"name":"a","type":"int","aliases":["b"]}"#))
+        let writer = try avro(avroRecord(#"{"name":"a","type":"int"},{"name":"b","type":"int"}"#))
+        #expect(try reader.problems(reading: writer) == ["AMBIGUOUS_ALIAS /a"])
+    }
+}

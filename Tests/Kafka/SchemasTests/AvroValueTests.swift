@@ -1,0 +1,71 @@
+import Schemas
+import Testing
+
+private let money = #"{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}"#
+private let bigDecimal = #"{"type":"bytes","logicalType":"big-decimal"}"#
+
+private func fixed(_ size: Int, _ logical: String, _ more: String = "") -> String {
+    #"{"type":"fixed","name":"F","size":\#(size),"logicalType":"\#(logical)"\#(more)}"#
+}
+
+struct AvroValueTests {
+    @Test(arguments: [
+        (money, #""12.50""#), (money, #""5""#), (money, #""1,50""#), (money, #""$5""#),
+        (money, #""\u00a35\n""#), (money, #""N/A""#), (money, #""""#), (money, #"{"hex":"1"}"#),
+        (money, "1.234"), (money, "100000000"), (money, "1e-999"), (bigDecimal, #""12.50""#),
+        (#"["null",\#(money)]"#, #""7.5""#), (#"["null",\#(money)]"#, #"{"bytes":"7.5"}"#),
+        (fixed(4, "decimal", #","precision":9"#), #""1250""#),
+        (fixed(4, "decimal", #","precision":9"#), #"{"hex":"01"}"#),
+        (#"{"type":"bytes","logicalType":"decimal"}"#, #""12.50""#),
+        (fixed(12, "duration"), #""P1Y2M3DT4H5M""#), (fixed(16, "uuid"), #""0123456789abcdef""#),
+        (#""float""#, "16777217"), (#""float""#, "16777217.0"), (#""float""#, "1e39"),
+        (#""float""#, "1e-50"), (#""double""#, "9007199254740993"), (#""double""#, "1e-400"),
+        (#""double""#, "1e400"), (#"{"type":"int","logicalType":"date"}"#, #""2030-01-31""#),
+        (#""int""#, #"1,"f":2"#),
+    ])
+    func `a value that would change is refused with its field`(type: String, json: String) throws {
+        let schema = try avro(avroRecord(#"{"name":"f","type":\#(type)}"#))
+        let error = refusal { try schema.encode(#"{"f":\#(json)}"#) }
+        #expect(error?.kind == .invalidData)
+        #expect(error?.place == "/f")
+    }
+
+    @Test(arguments: [
+        (money, "12.5", "12.50"), (money, #""\u0004\u00e2""#, "12.50"),
+        (money, #""\u00ff""#, "-0.01"), (money, #"{"hex":"3132"}"#, "125.94"),
+        (money, #"{"hex":"31322E3530"}"#, #"{"hex":"31322e3530"}"#),
+        (bigDecimal, "-1.50", "-1.50"), (bigDecimal, "1.2e4", "12e3"),
+        (
+            fixed(20, "decimal", #","precision":45"#), "-1e44",
+            "-1" + String(repeating: "0", count: 44)
+        ),
+        (
+            fixed(16, "uuid"), #""30313233-3435-3637-3839-616263646566""#,
+            #"{"hex":"30313233343536373839616263646566"}"#
+        ),
+        (#""float""#, "0.10000000149011612", "0.1"), (#""float""#, "3.14159265359", "3.1415927"),
+        (#"["float","double"]"#, "0.1", #"{"double":0.1}"#),
+        (#"["float","double"]"#, "0.5", #"{"float":0.5}"#),
+        (#"["double","long"]"#, "9007199254740993", #"{"long":9007199254740993}"#),
+        (#"["double","string"]"#, #""NaN""#, #"{"string":"NaN"}"#),
+        (#"["null","float"]"#, "0.1", #"{"float":0.1}"#),
+    ])
+    func `a value is stored as what it says`(type: String, json: String, printed: String) throws {
+        let schema = try avro(type)
+        let payload = try schema.encode(json)
+        #expect(try schema.decode(payload[...]).json == printed)
+        #expect(try schema.encode(printed) == payload)
+    }
+
+    @Test func `a big-decimal is its integer's bytes and its scale`() throws {
+        #expect(try avro(bigDecimal).encode("1.50") == [8, 4, 0, 150, 4])
+    }
+
+    @Test func `a decimal's default that looks like a number is not filled in`() throws {
+        func schema(_ value: String) throws -> Schema {
+            try avro(avroRecord(#"{"name":"f","type":\#(money),"default":\#(value)}"#))
+        }
+        #expect(try schema(#""\u0000""#).encode("{}") == [2, 0])
+        #expect(refusal { try schema(#""0.00""#).encode("{}") }?.place == "/f")
+    }
+}
