@@ -78,6 +78,15 @@ struct RuleSet: SchemaAnnotation {
         }
     }
 
+    /// Whether `json`, which may be malformed, has a rule of the type ENCRYPT or ENCRYPT_PAYLOAD.
+    ///
+    /// A disabled one counts, since a client's settings can enable it.
+    static func mayEncrypt(_ json: ExactJSON) -> Bool {
+        (json.members ?? []).flatMap { $0.value.arrayValue ?? [] }.contains {
+            $0["type"]?.stringValue?.uppercased().hasPrefix("ENCRYPT") == true
+        }
+    }
+
     /// `json` without the rules of these names, which may be malformed.
     static func removing(_ names: Set<OrderedText>, from json: ExactJSON) -> ExactJSON {
         guard let members = json.members else { return json }

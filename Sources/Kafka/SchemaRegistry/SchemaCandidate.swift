@@ -51,8 +51,12 @@ struct SchemaCandidate {
         // An inherited number is that of the latest version, which need not be the one meant.
         let next = sent.version == nil ? completed.withoutVersion : completed
         let isPlain = content.metadata == nil && content.ruleSet == nil
+        let inherited = inheriting.annotations
         func best(of all: [StoredVersion]) -> StoredVersion? {
             if needsConfig, config.addsAnnotations { return all.last(where: next.finds) }
+            // Release 0.3.0 gave this one: with another, its producers might stop encrypting.
+            let newest = all.last { isPlain || $0.content.annotations == inherited }
+            if let rules = newest?.content.ruleSet, RuleSet.mayEncrypt(rules) { return newest }
             return all.last { $0.content.annotations == sent } ?? all.last(where: sent.finds)
                 ?? all.last { $0.content.annotations == completed } ?? all.last(where: next.finds)
                 ?? (isPlain ? all.last : nil)

@@ -90,6 +90,21 @@ private func ruleNames(_ version: ExactJSON) -> [String]? {
         #expect(registry.code("POST /subjects/b/versions", #"{"metadata":{}}"#) == 42201)
     }
 
+    @Test(arguments: ["ENCRYPT", "ENCRYPT_PAYLOAD"])
+    func `a request that leaves out rules or tags still gets the version that encrypts`(
+        type: String
+    ) {
+        let ruleSet = #""ruleSet":\#(rules(rule("r", #""type":"\#(type)""#)))"#
+        post(body(avro()))
+        post(body(avro(), ruleSet))
+        #expect(registry.register("a", avro()) == 2)
+        post(#"{"metadata":{"tags":{"R.x":["PII"]}}}"#)
+        for more in ["", ruleSet] {
+            #expect(registry.register("a", avro(), more) == 3)
+            #expect(registry.ask("POST /subjects/a", body(avro(), more))["id"]?.integerValue == 3)
+        }
+    }
+
     @Test func `version -1 makes an earlier schema the latest, and numbers it`() {
         func number(_ version: ExactJSON) -> String? {
             version["metadata"]?["properties"]?["confluent:version"]?.stringValue
