@@ -241,7 +241,7 @@ def test_a_text_and_the_compilers_descriptor_differ_only_in_the_place_of_entry_t
     theirs = descriptor_pb2.FileDescriptorProto()
     pool.FindFileByName("main.proto").CopyToProto(theirs)
     assert from_descriptor == as_served(theirs)
-    theirs.message_type[1].nested_type.sort(key=lambda message: message.name != "Inner")
+    theirs.message_type[1].nested_type.sort(key=lambda message: message.options.map_entry)
     assert from_text == theirs
 
 

@@ -124,6 +124,7 @@ CLIENT_PROPERTIES |= {
                 "extensions", "header.urlencode", "scope", "token.endpoint.url")
 }
 # Of clients of the schema registry.
+CLIENT_PROPERTIES |= {"normalize.schemas", "use.latest.version"}
 CLIENT_PROPERTIES |= {"basic.auth.user.info", "bearer.auth.credentials.source"}
 CLIENT_PROPERTIES |= {"ssl.certificate.location", "ssl.key.location"}
 # A setting of classic consumers.

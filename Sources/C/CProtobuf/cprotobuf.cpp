@@ -23,8 +23,8 @@ void Errors::AddError(const std::string &file, const std::string &element, const
     if (!option) return;
     options.insert(option);
     // Later releases take these as numbers.
-    if (first_wrong_option || option->identifier_value() == "inf" || option->identifier_value() == "nan") return;
-    first_wrong_option = Refusal{CPROTOBUF_INVALID, place, reason};
+    if (option->identifier_value() == "inf" || option->identifier_value() == "nan") return;
+    if (!first_wrong_option) first_wrong_option = Refusal{CPROTOBUF_INVALID, place, reason};
 }
 
 namespace {

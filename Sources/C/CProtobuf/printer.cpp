@@ -1,22 +1,15 @@
 // Prints a file as .proto text. The library's own printer moves nested messages ahead of the entries
 // of maps, which changes the message indexes by which records name their type.
-#include <google/protobuf/dynamic_message.h>
-#include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/stubs/strutil.h>
-#include <google/protobuf/text_format.h>
 
 #include <algorithm>
 #include <map>
 #include <set>
 
-#include "internal.h"
+#include "options.h"
 
 namespace cprotobuf {
 namespace {
-
-using Field = pb::FieldDescriptor;
-using Fields = std::vector<const Field *>;
-using Strings = std::vector<std::string>;
 
 std::string bracketed(const Strings &options) {
     return options.empty() ? "" : " [" + pb::Join(options, ", ") + "]";
@@ -26,12 +19,6 @@ std::string range(int64_t first, int64_t last, int64_t max) {
     if (first == last) return std::to_string(first);
     return std::to_string(first) + " to " + (last == max ? "max" : std::to_string(last));
 }
-
-class StringPrinter : public pb::TextFormat::FastFieldValuePrinter {
-    void PrintString(const std::string &text, pb::TextFormat::BaseTextGenerator *out) const override {
-        out->PrintString(quoted(text));
-    }
-};
 
 template <typename Owner, typename Item>
 std::vector<const Item *> all(const Owner &owner, int count, const Item *(Owner::*at)(int) const) {
@@ -53,11 +40,7 @@ struct Scope {
 class Printer {
 public:
     Printer(const Linked &linked, const Style &style)
-        : file(linked.file), is_relaxed(linked.is_relaxed), style(style) {
-        values.SetSingleLineMode(true);
-        values.SetHideUnknownFields(true);
-        values.SetDefaultFieldValuePrinter(new StringPrinter());
-    }
+        : file(linked.file), is_relaxed(linked.is_relaxed), style(style), options(file, style) {}
 
     Printed print() {
         line("syntax = " + quoted(is_relaxed ? "proto3" : file.SyntaxName(file.syntax())) + ";");
@@ -67,9 +50,11 @@ public:
         separate();
         option_lines(file.options(), file.package());
         Fields added = extensions(file);
-        Scope scope = scope_of(all(file, file.message_type_count(), &pb::FileDescriptor::message_type), {}, added);
+        auto messages = all(file, file.message_type_count(), &pb::FileDescriptor::message_type);
+        Scope scope = scope_of(messages, {}, added);
         definitions(file, added, scope);
         printed.text = std::move(out);
+        printed.has_newer_options |= options.has_newer;
         return printed;
     }
 
@@ -114,9 +99,9 @@ private:
     }
 
     template <typename Type> std::string name_of(const Type &type) {
-        printed.has_newer_options |= type.file() != &file &&
-                                     type.file()->name() == "google/protobuf/descriptor.proto" &&
-                                     !pb::DescriptorPool::generated_pool()->FindFileContainingSymbol(type.full_name());
+        printed.has_newer_options |=
+            type.file() != &file && type.file()->name() == "google/protobuf/descriptor.proto" &&
+            !pb::DescriptorPool::generated_pool()->FindFileContainingSymbol(type.full_name());
         return "." + type.full_name();
     }
 
@@ -164,93 +149,6 @@ private:
         }
         if (style.normalize) std::sort(list.begin(), list.end());
         for (auto &[name, kind] : list) line("import " + kind + quoted(name) + ";");
-    }
-
-    // With a leading dot only if a name in `scope` hides the option's, as few parsers expect one.
-    std::string option_name(const Field &option, std::string scope) {
-        if (!option.is_extension()) return option.name();
-        std::string first = option.full_name().substr(0, option.full_name().find('.'));
-        while (!scope.empty()) {
-            if (file.pool()->FindFileContainingSymbol(scope + "." + first)) {
-                return "(." + option.full_name() + ")";
-            }
-            scope.erase(scope.rfind('.') == std::string::npos ? 0 : scope.rfind('.'));
-        }
-        return "(" + option.full_name() + ")";
-    }
-
-    void add_option(const pb::Message &set, const Field &option, const std::string &scope, Strings &list) {
-        std::string name = option_name(option, scope);
-        int count = option.is_repeated() ? set.GetReflection()->FieldSize(set, &option) : 1;
-        for (int index = 0; index < count; index++) {
-            std::string value;
-            values.PrintFieldValueToString(set, &option, option.is_repeated() ? index : -1, &value);
-            list.push_back(name + " = " + (option.message_type() ? "{ " + value + "}" : value));
-        }
-    }
-
-    static Fields fields_of(const pb::Message &set) {
-        Fields fields;
-        set.GetReflection()->ListFields(set, &fields);
-        return fields;
-    }
-
-    // Custom and newer options are unknown fields until they are read by the pool's definitions.
-    std::unique_ptr<pb::Message> with_unknown_read(const pb::Message &set, const std::string &scope) {
-        auto *type = file.pool()->FindMessageTypeByName(set.GetDescriptor()->full_name());
-        if (!type || set.GetReflection()->GetUnknownFields(set).empty()) return nullptr;
-        std::unique_ptr<pb::Message> read(factory.GetPrototype(type)->New());
-        std::string bytes = set.SerializePartialAsString();
-        pb::io::CodedInputStream input(reinterpret_cast<const uint8_t *>(bytes.data()),
-                                       static_cast<int>(bytes.size()));
-        input.SetExtensionRegistry(file.pool(), &factory);
-        if (read->ParsePartialFromCodedStream(&input)) return read;
-        throw Refusal{CPROTOBUF_INVALID, scope, "a custom option has an invalid value"};
-    }
-
-    void remove_tags(pb::Message &set, const std::string &meta_name) {
-        for (const Field *option : fields_of(set)) {
-            if (option->full_name() != meta_name || !option->message_type() || option->is_repeated()) continue;
-            pb::Message &meta = *set.GetReflection()->MutableMessage(&set, option, &factory);
-            const Field *tags = option->message_type()->FindFieldByName("tags");
-            if (tags) meta.GetReflection()->ClearField(&meta, tags);
-            if (fields_of(meta).empty()) set.GetReflection()->ClearField(&set, option);
-        }
-    }
-
-    // The library's own, then the others in the order of their numbers, then those that are only text.
-    Strings options(const pb::Message &set, const std::string &scope, Strings list = {}) {
-        const pb::Descriptor &type = *set.GetDescriptor();
-        for (const Field *option : fields_of(set)) {
-            if (!option->is_extension()) add_option(set, *option, scope, list);
-        }
-        // A range of extensions has the scope of its message.
-        auto tags = &type == pb::ExtensionRangeOptions::descriptor() ? style.tags.end() : style.tags.find(scope);
-        if (auto read = with_unknown_read(set, scope)) {
-            if (tags != style.tags.end()) remove_tags(*read, meta_option(type));
-            for (const Field *option : fields_of(*read)) {
-                if (!option->is_extension()) {
-                    if (type.FindFieldByNumber(option->number())) continue;
-                    if (style.change == CPROTOBUF_INLINE_MAPS_OLD_OPTIONS) continue;
-                    printed.has_newer_options = true;
-                } else if (!has_extensions() && !pb::HasPrefixString(option->full_name(), "confluent.")) {
-                    continue;
-                }
-                add_option(*read, *option, scope, list);
-            }
-        }
-        for (const std::string &option : marks(set, option_as_text)) {
-            printed.has_newer_options = true;
-            if (has_extensions() || option[0] != '(' || pb::HasPrefixString(option, "(confluent.")) {
-                list.push_back(option);
-            }
-        }
-        if (tags != style.tags.end() && !tags->second.empty()) {
-            std::string value;
-            for (const std::string &tag : tags->second) value += " tags: " + quoted(tag);
-            list.push_back("(." + meta_option(type) + ") = {" + value + " }");
-        }
-        return list;
     }
 
     void option_lines(const pb::Message &set, const std::string &scope) {
@@ -358,7 +256,8 @@ private:
                 fields(members, scope, "oneof " + oneof->name(), oneof);
             }
         }
-        auto ranges = all(type, has_extensions() ? type.extension_range_count() : 0, &pb::Descriptor::extension_range);
+        auto ranges = all(type, has_extensions() ? type.extension_range_count() : 0,
+                          &pb::Descriptor::extension_range);
         order(ranges, [](auto *one) { return one->start; });
         int64_t max = type.options().message_set_wire_format() ? INT32_MAX - 1 : Field::kMaxNumber;
         for (auto *one : ranges) {
@@ -422,8 +321,7 @@ private:
     const bool is_relaxed;
     const Style &style;
     Printed printed;
-    pb::DynamicMessageFactory factory;
-    pb::TextFormat::Printer values;
+    OptionPrinter options;
     std::string out;
     size_t depth = 0;
     bool wants_blank_line = false;
@@ -432,17 +330,6 @@ private:
 } // namespace
 
 Printed print(const Linked &linked, const Style &style) { return Printer(linked, style).print(); }
-
-// Confluent's parser takes each escaped byte as a character, so UTF-8 stays as it is. The exception is
-// a long run without ASCII: Swift compares a run of combining marks in quadratic time.
-std::string quoted(const std::string &text) {
-    size_t run = 0;
-    bool is_plain = std::all_of(text.begin(), text.end(), [&](char byte) {
-        return (run = byte & 0x80 ? run + 1 : 0) <= 400;
-    });
-    is_plain = is_plain && pb::internal::IsStructurallyValidUTF8(text);
-    return '"' + (is_plain ? pb::strings::Utf8SafeCEscape(text) : pb::CEscape(text)) + '"';
-}
 
 std::string default_json_name(const std::string &name) {
     std::string result;
