@@ -119,6 +119,10 @@ class Level3Nodes(SecuredNodes):
         def schemas(path):
             status, response = self.registry("GET", path)
             assert status == 200, response
+            # Later releases add the time of a version's record, and mark deleted versions.
+            for version in response if path.startswith("/schemas") else []:
+                version.pop("ts", None)
+                version.pop("deleted", None)
             return response
 
         groups = [row for row in self.json("group list") if row["protocol"] != "streams"]

@@ -77,7 +77,7 @@ package final class RegistryCore {
         var all = Statistics()
         (all.subjects, all.versions) = (state.subjects.count, state.versionCount)
         all.skippedRecords = state.problems.skippedCount
-        all.problems = state.problems.summary(of: state, unparsed: index.unparsed)
+        all.problems = state.problems.summary(of: state, faults: index.faults)
         (all.bytes, all.parsedSchemas) = (state.byteCount, index.cache.parseCount)
         all.needsIndexing = index.hasPending
         all.needsRepair = !repairs.isEmpty

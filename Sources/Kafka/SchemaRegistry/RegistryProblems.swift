@@ -69,17 +69,17 @@ struct RegistryProblems {
 
     mutating func forgetVersion(_ place: SubjectVersion) { flawed[place] = nil }
 
-    /// How many there are, and the first few; `unparsed` has the reason of each version that does not parse.
+    /// How many there are, and the first few; `faults` has what parsing the versions has found.
     func summary(
         of state: RegistryState,
-        unparsed: [SubjectVersion: String]
+        faults: [SubjectVersion: String]
     ) -> (count: Int, named: [String]) {
-        var versions = flawed.merging(unparsed) { $1 }
+        var versions = flawed.merging(faults) { $1 }
         for place in state.conflicts.flatMap({ state.holders[$0] ?? [] }) {
             versions[place] = "the log gives its id more than one schema"
         }
         let named = versions.keys.sorted().prefix(Self.maxNamed).map {
-            "\(Self.name($0, id: state[$0]?.id)): \(Self.printable(versions[$0] ?? "", 200))"
+            "\(Self.name($0, id: state[$0]?.id)): \(Self.printable(versions[$0] ?? "", 400))"
         }
         let records = (skipped.values.flatMap(\.values) + flawedConfigs.values).sorted()
         return (versions.count + records.count, Array((named + records).prefix(Self.maxNamed)))

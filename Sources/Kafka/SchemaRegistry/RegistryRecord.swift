@@ -58,6 +58,12 @@ enum RegistryKey: Hashable {
         guard let type = json["keytype"]?.stringValue else { return nil }
         let written = json["subject"]?.stringValue
         let qualified = written.map { QualifiedSubject($0) }
+        // Its stored spelling would be another subject's.
+        if let qualified, qualified.isInDefaultContext,
+            QualifiedSubject.namesContext(qualified.name)
+        {
+            return nil
+        }
         let subject = written == ":.:" ? nil : qualified?.text
         switch type {
         case "SCHEMA":

@@ -164,7 +164,8 @@ enum RegistryRoute {
         guard let version = text == "latest" ? -1 : Int32(text), version > 0 || version == -1 else {
             throw RegistryError(
                 .invalidVersion,
-                "The version '\(text.prefix(64))' is not valid; expected 1 to \(Int32.max), or latest."
+                "The specified version '\(text.prefix(64))' is not a valid version id; expected 1 to "
+                    + "\(Int32.max), or latest."
             )
         }
         return version

@@ -17,8 +17,8 @@ final class SchemaIndex {
     var needed: [SchemaJob] = []
     /// Since they were last taken; several versions may admit the same.
     var admissionChanges: [(admission: SchemaAdmission, count: Int)] = []
-    /// The versions that do not parse, with the reason.
-    private(set) var unparsed: [SubjectVersion: String] = [:]
+    /// Why a version does not parse, or why clients may misread it.
+    private(set) var faults: [SubjectVersion: String] = [:]
     /// Of the versions whose references exist.
     private var sources: [SubjectVersion: SchemaSource] = [:]
     /// During an update: one that turns out equal is kept, with its summary.
@@ -100,7 +100,7 @@ final class SchemaIndex {
 
     private func remove(_ place: SubjectVersion) {
         replaced[place] = sources.removeValue(forKey: place)
-        unparsed[place] = nil
+        faults[place] = nil
         endPending(place)
         guard let old = entries.removeValue(forKey: place) else { return }
         admissionChanges += old.admissions.map { ($0, -1) }
@@ -122,7 +122,7 @@ final class SchemaIndex {
         do {
             _ = try source(of: version, in: state)
         } catch {
-            return unparsed[place] = error.message
+            return faults[place] = error.message
         }
         pending[place.subject, default: []].insert(place.version)
         guard let source = unsummarized(place, in: state) else { return }
@@ -143,11 +143,12 @@ final class SchemaIndex {
         else { return nil }
         switch source.summary.withLock({ $0 }) {
         case nil: return source
-        case .failure(let error): unparsed[place] = error.message
+        case .failure(let error): faults[place] = error.message
         case .success(let summary):
             entries[place]?.fingerprints = summary.fingerprints
             for key in summary.fingerprints { byFingerprint[key, default: []].insert(place) }
             admit(version, recordName: summary.recordName)
+            faults[place] = summary.warning
         }
         endPending(place)
         return nil
@@ -192,7 +193,8 @@ final class SchemaIndex {
                 let summary = Result { () throws(RegistryError) in try parser.parse(source) }.map {
                     SchemaSource.Summary(
                         fingerprints: source.content.fingerprints(of: $0),
-                        recordName: $0.recordName
+                        recordName: $0.recordName,
+                        warning: $0.warning
                     )
                 }
                 source.summary.withLock { $0 = summary }

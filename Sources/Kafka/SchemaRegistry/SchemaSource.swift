@@ -9,6 +9,7 @@ final class SchemaSource: Hashable, Sendable {
     struct Summary {
         let fingerprints: [[UInt8]]
         let recordName: String?
+        let warning: String?
     }
 
     static let longestChain = 100
