@@ -1,3 +1,4 @@
+import Glibc
 import Schemas
 import Synchronization
 
@@ -34,7 +35,15 @@ final class SchemaSource: Hashable, Sendable {
             Self.overhead + content.text.utf8.count
             + Self.bytes(of: references, upTo: SchemaJob.smallBytes)
         var (text, hasher) = (content.text, Hasher())
-        text.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
+        // Reads wait for this, so of a large text only the length and the start count.
+        text.withUTF8 {
+            hasher.combine($0.count)
+            hasher.combine(
+                bytes: UnsafeRawBufferPointer(
+                    rebasing: UnsafeRawBufferPointer($0).prefix(SchemaJob.smallBytes)
+                )
+            )
+        }
         for reference in references { hasher.combine(reference.textHash) }
         textHash = hasher.finalize()
     }
@@ -66,6 +75,13 @@ final class SchemaSource: Hashable, Sendable {
 
     /// Strings are equal in all their Unicode forms, but schemas are not.
     private static func sameBytes(_ a: String, _ b: String) -> Bool {
-        a.utf8.count == b.utf8.count && a.utf8.elementsEqual(b.utf8)
+        var (a, b) = (a, b)
+        return a.withUTF8 { left in
+            b.withUTF8 { right in
+                guard left.count == right.count else { return false }
+                guard let x = left.baseAddress, let y = right.baseAddress else { return true }
+                return x == y || memcmp(x, y, left.count) == 0
+            }
+        }
     }
 }
