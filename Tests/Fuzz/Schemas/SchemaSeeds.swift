@@ -58,6 +58,20 @@ enum SchemaSeeds {
                 #"{"a":2.75,"b":{"a":0},"x1":{}}"#
             ),
             seed(
+                "json-dynamic",
+                .json,
+                #"""
+                {"$schema":"/2020-12/","$ref":"other","$defs":{"t":{"$dynamicAnchor":"t","type":"string"}},\#
+                "properties":{"m":{"$ref":"http://json-schema.org/schema"},"a.b":{"oneOf":[{"type":["null",\#
+                "object"],"properties":{"p":{"confluent:tags":["PII"]}}},{"const":1,"const":2}]}}}}
+                """#,
+                #"""
+                {"$schema":"/2020-12/","items":{"$dynamicRef":"#t"},"contains":{"$ref":"#/$defs/t"},\#
+                "definitions":{"t":{"$dynamicAnchor":"t"}}}
+                """#,
+                #"["a"]"#
+            ),
+            seed(
                 "json-array",
                 .json,
                 #"""

@@ -1,3 +1,4 @@
+import Glibc
 import JSONParsing
 import Patterns
 
@@ -10,7 +11,15 @@ struct PropertyName: Sendable, Hashable {
     init(_ text: String) { self.text = text }
 
     static func == (a: PropertyName, b: PropertyName) -> Bool {
-        a.text.utf8.count == b.text.utf8.count && a.text.utf8.elementsEqual(b.text.utf8)
+        var (left, right) = (a.text, b.text)
+        return left.withUTF8 { mine in
+            right.withUTF8 { theirs in
+                guard let start = mine.baseAddress, let other = theirs.baseAddress,
+                    mine.count == theirs.count
+                else { return mine.count == theirs.count }
+                return memcmp(start, other, mine.count) == 0
+            }
+        }
     }
 
     /// `String`'s hash is the same for all spellings, and quadratic in a run of combining marks.
