@@ -1,17 +1,26 @@
 /// The 16 bytes that name a schema in every registry.
 package struct SchemaGUID: Sendable, Hashable, CustomStringConvertible {
-    private let value: UInt128
+    /// Not a `UInt128`: Swift 6.3 put a struct that held one at an address that it then read as
+    /// aligned to 16 bytes, which crashed.
+    private let high: UInt64
+    private let low: UInt64
+
+    private var value: UInt128 { UInt128(high) << 64 | UInt128(low) }
+
+    private init(value: UInt128) {
+        (high, low) = (UInt64(value >> 64), UInt64(truncatingIfNeeded: value))
+    }
 
     package init?(bytes: some Collection<UInt8>) {
         guard bytes.count == 16 else { return nil }
-        value = bytes.reduce(0) { $0 << 8 | UInt128($1) }
+        self.init(value: bytes.reduce(0) { $0 << 8 | UInt128($1) })
     }
 
     /// From the form of a UUID.
     package init?(_ text: String) {
         let digits = String(decoding: text.utf8.filter { $0 != UInt8(ascii: "-") }, as: UTF8.self)
         guard let value = UInt128(digits, radix: 16) else { return nil }
-        self.value = value
+        self.init(value: value)
         guard description == text.lowercased() else { return nil }
     }
 
