@@ -61,7 +61,8 @@ def test_a_subject_is_registered_checked_compared_and_deleted(chronik, tmp_path)
     broken = order(ID, {"name": "price", "type": "int"})
     check = ["schema", "check", subject, "-", "--type", "avro"]
     assert "price" in chronik.run(*check, input=broken, code=1).stdout
-    assert chronik.json(*check, input=order(ID, NOTE)) == {"compatible": True, "reasons": []}
+    verdict = chronik.json(*check, input=order(ID, NOTE))
+    assert verdict == {"compatible": True, "reasons": [], "warnings": []}
     refused = chronik.run("schema", "register", *check[2:], input=broken, code=1).stderr
     assert "price" in refused and "remedy: " in refused
     second = register(chronik, subject, order(ID, NOTE))
@@ -86,6 +87,75 @@ def test_a_subject_is_registered_checked_compared_and_deleted(chronik, tmp_path)
     chronik.run(*delete, "--permanent", "--yes")
     assert chronik.json(*listing) == []
     chronik.run("schema", "show", first["id"], code=1)
+
+
+def priced(scale, *more):
+    amount = {"type": "bytes", "logicalType": "decimal", "precision": 10, "scale": scale}
+    return order({"name": "price", "type": amount}, *more)
+
+
+def test_a_compatible_schema_that_may_give_wrong_values_gets_a_warning(chronik, topic):
+    def warnings(text, *options):
+        check = ["schema", "check", topic, "-", "--type", "avro", *options]
+        return chronik.json(*check, input=text)["warnings"]
+
+    assert register(chronik, topic, priced(2))["warnings"] == []
+    [warning] = warnings(priced(4))
+    assert "version 1" in warning and "/price" in warning
+    done = chronik.run("schema", "register", topic, "-", "--type", "avro", input=priced(4))
+    assert done.stderr == f"warning: {warning}\n"
+    assert warnings(priced(4, NOTE)) == []
+    assert warnings(priced(4, NOTE), "--against", 1) == [warning]
+    chronik.run("schema", "level", topic, "--set", "BACKWARD_TRANSITIVE")
+    assert warnings(priced(4, NOTE)) == [warning]
+    chronik.run("schema", "level", topic, "--set", "NONE")
+    assert warnings(priced(6)) == []
+
+
+def test_a_check_against_a_misspelled_subject_says_that_nothing_was_compared(chronik):
+    register(chronik, "invoices-value", order(ID))
+    said = chronik.run("schema", "check", "invoces-value", "-", "--type", "avro", input='"int"')
+    assert "nothing was compared; did you mean invoices-value?" in said.stderr
+
+
+def test_unsetting_a_level_keeps_the_rest_of_the_config(broker, chronik, topic):
+    client = SchemaRegistryClient({"url": broker.registry})._rest_client
+    client.put(f"config/{topic}", {"compatibility": "FULL", "normalize": True})
+    assert chronik.json("schema", "level", topic, "--unset")["level"] == "BACKWARD"
+    assert client.get(f"config/{topic}")["normalize"] is True
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_saved_file_is_sent_up_to_the_line_whose_value_is_not_exact(chronik, topic, encoding):
+    def produce(*lines, code=0):
+        saved = "".join(f"{line}\r\n" for line in lines).encode(encoding)
+        return chronik.run("produce", topic, "--value-schema", topic, input=saved, code=code)
+
+    register(chronik, topic, priced(2))
+    produce("", '{"price": 1.5}', " \t", '{"price": 2}', "")
+    for wrong in ('"12.50"', "12.505", "123456789"):
+        lines = ["", '{"price": 3}', "", f'{{"price": {wrong}}}', '{"price": 4}']
+        said = produce(*lines, code=1).stderr.decode()
+        assert "line 4: the value does not fit" in said and "at /price" in said
+        assert f"1 record to {topic}; nothing from line 4 on was sent" in said
+    assert b"one JSON value per line" in produce("{", '"price": 5', "}", code=1).stderr
+    prices = [record["value_decoded"]["price"] for record in records(chronik, topic, "-d", "value")]
+    assert prices == [1.5, 2, 3, 3, 3]
+
+
+def test_a_schema_file_may_end_its_lines_in_any_way(chronik, topic):
+    commented = f"// parts\n{PROTO}"
+    texts = [commented.replace("\n", end) for end in ("\n", "\r\n", "\r")]
+    assert {register(chronik, topic, text, kind="protobuf")["version"] for text in texts} == {1}
+
+
+def test_a_blank_line_is_skipped_only_where_it_cannot_be_a_record(chronik, topic):
+    register(chronik, topic, '"int"')
+    chronik.run("produce", topic, "-K", ":", input="a:1\n\n")
+    chronik.run("produce", topic, "-i", "json", input='\n{"value": "2"}\n\n')
+    chronik.run("produce", topic, "-k", "b", "--tombstones", "--value-schema", topic, input="\n")
+    chronik.run("produce", topic, input="\n")
+    assert [record["value"] for record in records(chronik, topic)] == ["1", "2", None, ""]
 
 
 def test_levels_modes_and_an_import(chronik):
@@ -166,13 +236,25 @@ def test_protobuf_with_a_reference_is_encoded_edited_and_produced_again(chronik,
         assert edited["headers"] == old["headers"]
 
 
+def test_a_message_whose_index_clients_count_differently_gets_warnings(chronik, topic):
+    text = 'syntax = "proto3"; message A { map<int32, int32> m = 1; message B {} message C {} }'
+    [warning] = register(chronik, topic, text, kind="protobuf")["warnings"]
+    produce = ["produce", topic, "--value-schema", topic, "--value-message"]
+    assert warning not in chronik.run(*produce, "A", input="{}").stderr
+    assert chronik.run(*produce, "A.C", input="{}\n{}").stderr.count(warning) == 1
+    first, second, _ = records(chronik, topic, "-d", "value")
+    assert "value_warning" not in first and second["value_message"] == "A.C"
+    assert "may also mean A.B" in second["value_warning"]
+
+
 def test_a_decoded_record_is_copied_with_the_fields_that_its_schema_lacks(chronik, topic):
     number = register(chronik, topic, PROTO, kind="protobuf")["id"]
     chronik.run("produce", topic, "--input", "hex", input=f"00{number:08x}00" + "0801" + "78ff01")
     printed = chronik.run("consume", topic, "--decode", "value", "--format", "json").stdout
     chronik.run("produce", topic, "--input", "json", input=printed)
     original, copy = records(chronik, topic, "-d", "value")
-    assert original["value_decoded"] == {"a": 1}
+    assert original["value_decoded"] == {"a": 1} and "lacks 1 field" in original["value_warning"]
+    assert "lacks 1 field" in chronik.run("consume", topic, "-d", "value").stderr
     assert copy == original | {"offset": 1} and content(copy).endswith(b"\x78\xff\x01")
 
 

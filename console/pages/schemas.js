@@ -26,10 +26,13 @@ const subjectLink = (subject, version) =>
     h("a", { href: address("schemas", subject) + (version ? `?version=${version}` : "") },
         name(subject));
 
-/** The context that a subject names, as `:.plant:orders-value` does. @param {string} subject */
-const contextOf = (subject) => /^:(\.[^:]*):/.exec(subject)?.[1];
+/** The context that a subject names, as `:.plant:orders-value` does. */
+const contextOf = (/** @type {string} */ subject) => /^:(\.[^:]*):/.exec(subject)?.[1];
 
-/** A reference without a context is in its schema's. @param {string} target @param {string} from */
+/**
+ * A reference without a context is in its schema's.
+ * @param {string} target @param {string} from
+ */
 function referenced(target, from) {
     const context = contextOf(target) || contextOf(from) || ".";
     const plain = target.replace(/^:\.[^:]*:/, "");

@@ -46,7 +46,11 @@ enum SchemaFile {
         guard let type = context.arguments[type] ?? guessed else {
             throw CommandError.usage("the schema's format is unknown", remedy: "add --type")
         }
-        let text = try TextFile.read(path == "-" ? "/dev/stdin" : path)
+        var text = try TextFile.read(path == "-" ? "/dev/stdin" : path)
+        // Where lines end with CR alone, the first comment of a `.proto` file would hide the rest.
+        if !text.utf8.contains(0x0a) {
+            text = String(decoding: text.utf8.map { $0 == 0x0d ? 0x0a : $0 }, as: UTF8.self)
+        }
         var schema = RegisteredSchema(type: type, text: text)
         schema.context = QualifiedSubject(context.arguments[SchemaCommands.subject]).context
         let registry = try await RegistryClient(context)
