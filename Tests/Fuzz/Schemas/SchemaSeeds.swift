@@ -101,6 +101,19 @@ enum SchemaSeeds {
                 """#
             ),
             seed(
+                "protobuf-as-written",
+                .protobuf,
+                #"""
+                syntax = "proto3"; import "none.proto"; option (none.list) = [1, { a: -2 }]; \#
+                message M { repeated mEntry m = 1; message mEntry { option map_entry = true; \#
+                string key = 1; N value = 2; } map<int32, bool> inline = 2; message N { float f = 1; } \#
+                optional bool a_b = 3 [debug_redact = true]; \#
+                bool ab = 4 [(confluent.field_meta).tags = ["x", "y"]]; }
+                """#,
+                #"syntax = "proto3"; message M { map<int32, M> m = 1; message A {} message B {} }"#,
+                #"{"m":{"k":{"f":0.1}},"inline":{"1":true},"aB":false}"#
+            ),
+            seed(
                 "protobuf-proto2",
                 .protobuf,
                 #"""
