@@ -181,9 +181,6 @@ package final class Schema: Sendable {
         }
     }
 
-    /// The answer to `format=serialized`: Protobuf's descriptor in Base64, otherwise `text`.
-    package var serializedText: String { parsed.serializedText }
-
     /// For subjects named after records: an Avro type's or the first message's full name, or the `title`.
     package var recordName: String? { parsed.recordName }
 

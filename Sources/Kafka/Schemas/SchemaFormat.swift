@@ -8,7 +8,6 @@ protocol SchemaFormat: Sendable {
     var text: String { get }
     var normalizedText: String { get }
     var canonicalForm: String { get }
-    var serializedText: String { get }
     var recordName: String? { get }
     var needsLevel4: Bool { get }
 
@@ -40,23 +39,4 @@ protocol SchemaFormat: Sendable {
 
 extension SchemaFormat {
     var canonicalForm: String { normalizedText }
-    var serializedText: String { text }
-    var needsLevel4: Bool { false }
-
-    func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String {
-        format == .serialized ? serializedText : text
-    }
-
-    func validate(limits: SchemaLimits) throws(SchemaError) {}
-    func hasTopLevelField(_ name: String) -> Bool { false }
-    func taggedEntities(limits: SchemaLimits) throws(SchemaError) -> [TaggedEntity] { [] }
-
-    func text(after changes: [TagChange], limits: SchemaLimits) throws(SchemaError) -> String {
-        throw .schema("the tags of this format cannot be changed")
-    }
-
-    func risks(reading writer: Self, limits: SchemaLimits) throws(SchemaError) -> [Incompatibility]
-    {
-        []
-    }
 }

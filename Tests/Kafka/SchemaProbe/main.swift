@@ -102,7 +102,8 @@ func respond(to request: JSONValue) throws -> JSONValue {
     }
     return .object([
         "text": .string(subject.text), "normalized": .string(subject.normalizedText),
-        "canonical": .string(subject.canonicalForm), "serialized": .string(subject.serializedText),
+        "canonical": .string(subject.canonicalForm),
+        "serialized": .string(try subject.text(as: .serialized)),
     ])
 }
 

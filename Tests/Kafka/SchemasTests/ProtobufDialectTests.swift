@@ -28,7 +28,9 @@ struct ProtobufIndexTests {
     }
 
     @Test func `an entry type before a nested message stays written out`() throws {
-        for text in [writtenOut.text, writtenOut.normalizedText, writtenOut.serializedText] {
+        for text in [
+            writtenOut.text, writtenOut.normalizedText, try writtenOut.text(as: .serialized),
+        ] {
             let again = try Schema(.protobuf, text: text)
             #expect(again.text.contains("message LabelsEntry {") && again.warning == nil)
             #expect(try index(of: "M.A", in: text) == 1)
@@ -41,7 +43,7 @@ struct ProtobufIndexTests {
     @Test func `a text with a map counts as Java does, in every form, and warns`() throws {
         let retagged = try inline.text(after: [.add(.init(.record, path: "M", tags: ["T"]))])
         for text in [
-            inline.text, inline.normalizedText, inline.serializedText, retagged,
+            inline.text, inline.normalizedText, try inline.text(as: .serialized), retagged,
             try inline.text(as: .ignoreExtensions),
         ] {
             #expect(try index(of: "M.A", in: text) == 0)
@@ -84,14 +86,14 @@ struct ProtobufIndexTests {
     @Test func `only a text that writes entries out changes for a normalizing client`() throws {
         #expect(try writtenOut.textOfNormalizingClient() == inline.text)
         #expect(try inline.textOfNormalizingClient() == nil)
-        let descriptor = try Schema(.protobuf, text: writtenOut.serializedText)
+        let descriptor = try Schema(.protobuf, text: writtenOut.text(as: .serialized))
         #expect(try descriptor.textOfNormalizingClient() == nil)
     }
 
     @Test func `a map after the nested messages is unambiguous`() throws {
         let schema = try proto3("message M { \(nested) map<string, string> labels = 1; }")
         #expect(schema.warning == nil)
-        #expect(try Schema(.protobuf, text: schema.serializedText).text == schema.text)
+        #expect(try Schema(.protobuf, text: schema.text(as: .serialized)).text == schema.text)
         // Confluent's registry prints fields before nested messages.
         #expect(schema.formerCanonicalForms() == [inline.canonicalForm])
     }

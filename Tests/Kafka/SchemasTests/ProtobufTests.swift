@@ -16,7 +16,7 @@ private func proto(
 struct ProtobufSchemaTests {
     @Test func `scenario 79: a text with a map is found by its descriptor`() throws {
         let text = try proto("package p; message M { map<string, M> by_id = 1; } // a comment")
-        let descriptor = try Schema(.protobuf, text: text.serializedText)
+        let descriptor = try Schema(.protobuf, text: text.text(as: .serialized))
         #expect(descriptor.canonicalForm == text.canonicalForm)
         #expect(descriptor.recordName == "p.M")
         #expect(
@@ -62,7 +62,7 @@ struct ProtobufSchemaTests {
         let schema = try proto(
             "message A {} message B { map<int32, A> z = 2; message C { int32 n = 1; } map<int32, A> y = 1; }"
         )
-        for text in [schema.text, schema.normalizedText, schema.serializedText] {
+        for text in [schema.text, schema.normalizedText, try schema.text(as: .serialized)] {
             let again = try Schema(.protobuf, text: text)
             #expect(
                 try again.encode(json: Array(#"{"n":5}"#.utf8), messageName: "B.C") == [
@@ -80,7 +80,7 @@ struct ProtobufSchemaTests {
             #"message M { string s = 1 [(confluent.field_meta).tags = "PII"]; }"#
         )
         #expect(schema.text.contains(#"[(confluent.field_meta) = { tags: "PII" }]"#))
-        #expect(try Schema(.protobuf, text: schema.serializedText).text == schema.text)
+        #expect(try Schema(.protobuf, text: schema.text(as: .serialized)).text == schema.text)
     }
 
     @Test func `imports come from references, also indirect ones, and never from files`() throws {

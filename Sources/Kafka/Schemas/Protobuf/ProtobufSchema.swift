@@ -117,8 +117,6 @@ struct ProtobufSchema: SchemaFormat {
 
     var normalizedText: String { canonicalForm + footer }
 
-    var serializedText: String { Base64.standard.encode(descriptor) }
-
     var recordName: String? { indexes.first }
 
     var hasMapBesideMessage: Bool {
@@ -131,7 +129,7 @@ struct ProtobufSchema: SchemaFormat {
     func text(as format: TextFormat, limits: SchemaLimits) throws(SchemaError) -> String {
         switch format {
         case .resolved: text
-        case .serialized: serializedText
+        case .serialized: Base64.standard.encode(descriptor)
         case .ignoreExtensions:
             try compiled(with: CPROTOBUF_NO_EXTENSIONS, limits: limits).text + footer
         }
