@@ -1,3 +1,5 @@
+import Arguments
+import Schemas
 import Testing
 
 @testable import chronik
