@@ -190,7 +190,7 @@ let package = Package(
 
         module("Inspection", in: .management, ["PartitionStates"]),
         module("Admin", in: .management, ["Authentication", "JSONParsing"]),
-        module("AdminHTTP", in: .management, ["Admin", "CMicroHTTPD", "Compression"]),
+        module("AdminHTTP", in: .management, ["Admin", "CMicroHTTPD"]),
         module("ConsoleAssets", in: .management, ["CConsoleFiles"]),
         module("Simulator", in: .simulation, ["Platform"]),
         publicModule("RaftTesting", in: .raft, ["RaftTransport", "Simulator"]),

@@ -1,5 +1,6 @@
 """The schema registry's port: the tokens and certificates of listeners, and requests' bodies."""
 
+import concurrent.futures
 import contextlib
 import gzip
 import http.client
@@ -7,6 +8,7 @@ import http.server
 import json
 import pathlib
 import re
+import socket
 import ssl
 import threading
 import time
@@ -103,8 +105,8 @@ class Site:
         until(lambda: re.search(pattern, self.broker.read_log()))
 
 
-def until(condition):
-    deadline = time.monotonic() + START_SECONDS
+def until(condition, seconds=START_SECONDS):
+    deadline = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.05)
@@ -202,24 +204,132 @@ def test_a_certificate_is_mapped_only_by_a_listener_that_trusts_it(tmp_path):
         both = site.command("STAFF", identity=admin, CHRONIK_ADMIN_TOKEN=ADMIN_TOKEN)
         both.run("schema", "level", "pay-value", "--set", "NONE")
 
-        kept = site.connect(partner)
+        kept, rejected = site.connect(partner), site.connect(refused[0])
+        assert call(rejected, "GET", "/subjects")[0] == 401
         assert call(kept, "GET", "/subjects") == (200, ["orders-value"])
         first = kept.sock
         trusted.write_text(pathlib.Path(others.certificate).read_text())
         until(lambda: call(kept, "GET", "/subjects")[0] == 401)
         assert kept.sock is first
+        assert call(rejected, "GET", "/subjects") == (200, ["orders-value"])
 
 
-def test_a_token_needs_the_certificate_that_its_listener_requires(tmp_path, provider):
-    clients = Authority(tmp_path, "clients")
-    required = ["ssl.client.auth=required", f"ssl.ca.file={clients.certificate}"]
-    required.append("listener.name.apps.ssl.client.auth=required")
-    with Site(tmp_path, ["APPS=SASL_SSL"], *oauth(provider), *required) as site:
-        token, identity = provider.token("admin"), clients.client("/CN=admin")
-        assert site.status(token=token, identity=identity) == 200
-        assert site.status(token=token) == site.status(identity=identity) == 401
-        assert site.status(token=token, identity=site.authority.client("/CN=admin")) == 401
-        site.command("APPS", token, identity).run("schema", "level", "--set", "NONE")
+@pytest.fixture(scope="module")
+def strict(tmp_path_factory, provider):
+    """A site whose registry takes tokens only with a certificate of `site.clients`."""
+    folder = tmp_path_factory.mktemp("strict")
+    clients = Authority(folder, "clients")
+    with Site(
+        folder,
+        ["APPS=SASL_SSL", "STAFF=SSL"],
+        *oauth(provider),
+        "ssl.client.auth=required",
+        "listener.name.apps.ssl.client.auth=required",
+        f"ssl.ca.file={clients.certificate}",
+    ) as site:
+        site.clients, site.identity = clients, clients.client("/CN=nobody")
+        yield site
+
+
+def test_a_token_needs_the_certificate_that_its_listener_requires(strict, provider):
+    token, identity = provider.token("admin"), strict.identity
+    assert strict.status(token=token, identity=identity) == 200
+    assert strict.status(identity=identity) == 403
+    assert strict.status(token=token, identity=strict.authority.client("/CN=admin")) == 401
+    strict.command("APPS", token, identity).run("schema", "level", "--set", "NONE")
+    status, error = call(strict.connect(), "GET", "/subjects", Authorization=f"Bearer {token}")
+    assert status == 401 and "Bearer) with a trusted client certificate" in error["message"]
+
+
+def test_the_command_sends_its_certificate_with_a_token_for_the_registry(strict, provider):
+    token = provider.token("admin")
+    command = strict.command("STAFF", identity=strict.identity, CHRONIK_REGISTRY_TOKEN=token)
+    command.run("schema", "level", "--set", "NONE")
+    command.run("schema", "level", "--set", "NONE", "--registry", strict.url)
+
+
+def test_the_command_checks_a_schema_with_the_admin_token(strict, tmp_path):
+    (tmp_path / "a.avsc").write_text('"string"')
+    command = strict.command("STAFF", identity=strict.identity, CHRONIK_ADMIN_TOKEN=ADMIN_TOKEN)
+    assert "compatible" in command.run("schema", "check", "a-value", tmp_path / "a.avsc").stdout
+
+
+def test_the_command_verifies_the_registry_with_the_trust_store(strict, provider, tmp_path):
+    key_store, properties = tmp_path / "keys.pem", tmp_path / "client.properties"
+    key_store.write_text("".join(pathlib.Path(file).read_text() for file in strict.identity))
+    properties.write_text(
+        "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\n"
+        f"ssl.truststore.type=PEM\nssl.truststore.location={strict.authority.certificate}\n"
+        f"ssl.keystore.type=PEM\nssl.keystore.location={key_store}\n"
+    )
+    command = Chronik(
+        CHRONIK_BROKERS=strict.addresses["APPS"], CHRONIK_SASL_TOKEN=provider.token("admin")
+    )
+    command.run("schema", "level", "--set", "NONE", "--command-config", properties)
+
+
+def test_a_registry_outside_the_trust_store_gets_no_token(tmp_path, provider):
+    system, properties = Authority(tmp_path, "system"), tmp_path / "client.properties"
+    server = system.server()
+    settings = [f"admin.tls.cert.file={server.certificate}", f"admin.tls.key.file={server.key}"]
+    with Site(tmp_path, ["APPS=SASL_SSL"], *oauth(provider), *settings, has_tls=False) as site:
+        properties.write_text(
+            "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\n"
+            f"ssl.truststore.type=PEM\nssl.truststore.location={site.authority.certificate}\n"
+        )
+        command = Chronik(
+            CHRONIK_BROKERS=site.addresses["APPS"],
+            CHRONIK_SASL_TOKEN=provider.token("admin"),
+            CHRONIK_ADMIN_TOKEN=ADMIN_TOKEN,
+            CHRONIK_TLS_CA=system.certificate,
+        )
+        command.run("schema", "subjects", "--command-config", properties)
+        del command.environment["CHRONIK_ADMIN_TOKEN"]
+        refused = command.run("schema", "subjects", "--command-config", properties, code=77)
+        assert "lacks the registry's authority" in refused.stderr
+
+
+def test_the_command_names_brokers_that_could_not_be_asked(strict, provider):
+    command = strict.command("APPS", provider.token("admin"), strict.identity)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        command.environment["CHRONIK_BROKERS"] = f"127.0.0.1:{silent.getsockname()[1]}"
+        refused = command.run("schema", "subjects", "--registry", strict.url, code=77)
+    assert "the brokers could not be asked" in refused.stderr
+
+
+def test_only_the_start_of_a_long_chain_is_read(strict, tmp_path):
+    branch = Authority(tmp_path, "branch", strict.clients)
+    identity = branch.client("/CN=far")
+    file, end = pathlib.Path(identity.certificate), "-----END CERTIFICATE-----\n"
+    own, issuers = file.read_text().split(end, 1)
+    unrelated = pathlib.Path(strict.authority.certificate).read_text()
+    for count, status in ((8, 200), (9, 401)):
+        file.write_text(own + end + unrelated * count + issuers)
+        assert call(strict.connect(identity), "GET", "/subjects")[0] == status
+
+
+def test_a_burst_of_valid_logins_is_served(strict):
+    def status(_):
+        with contextlib.closing(strict.connect(strict.identity)) as connection:
+            return {call(connection, "GET", "/subjects")[0] for _ in range(3)}
+
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        assert list(pool.map(status, range(32))) == [{200}] * 32
+
+
+def test_the_command_reports_its_refused_token_and_not_the_anonymous_user(tmp_path, provider):
+    with Site(
+        tmp_path,
+        ["APPS=SASL_SSL", "LAX=SASL_SSL", "OPEN=SSL"],
+        *oauth(provider),
+        "schema.registry.login.listeners=APPS",
+        "listener.name.apps.ssl.client.auth=required",
+        f"listener.name.apps.ssl.ca.file={Authority(tmp_path, 'clients').certificate}",
+    ) as site:
+        command = site.command("LAX", provider.token("admin"))
+        command.run("schema", "subjects")
+        refused = command.run("schema", "level", "--set", "NONE", code=77)
+        assert "refused the brokers' token" in refused.stderr
 
 
 def test_the_command_sends_its_token_only_to_the_clusters_registry(tmp_path, provider):
@@ -244,7 +354,7 @@ def test_the_command_sends_its_token_only_to_the_clusters_registry(tmp_path, pro
 
 
 def test_a_registry_that_takes_no_tokens_still_serves_the_command(tmp_path, provider):
-    settings = ["schema.registry.login.listeners=none", "allow.everyone.if.no.acl.found=true"]
+    settings = ["schema.registry.login.listeners=NONE", "allow.everyone.if.no.acl.found=true"]
     with Site(tmp_path, ["APPS=SASL_SSL", "OPEN=SSL"], *oauth(provider), *settings) as site:
         assert site.status(token=provider.token("admin")) == 401
         site.command("APPS", provider.token("shop")).run("schema", "level", "t", "--set", "NONE")
@@ -262,10 +372,22 @@ def test_a_client_that_sends_a_huge_body_gets_the_413(open_site):
     for body in (piece * 50, iter([piece] * 5)):
         status, error = call(open_site.connect(), "POST", "/subjects/huge/versions", body)
         assert status == error["error_code"] == 413
-    packed = gzip.compress(piece * 3)
-    assert (
-        call(open_site.connect(), "POST", "/subjects/a", packed, Content_Encoding="gzip")[0] == 413
-    )
+
+
+def test_only_a_few_refused_uploads_keep_their_sockets(open_site):
+    descriptors = pathlib.Path(f"/proc/{open_site.broker.process.pid}/fd")
+    before = len(list(descriptors.iterdir()))
+    with contextlib.ExitStack() as stack:
+        for _ in range(30):
+            connection = stack.enter_context(contextlib.closing(open_site.connect()))
+            connection.request("POST", "/subjects/a", headers={"Content-Length": 50 << 20})
+            assert b" 413 " in connection.sock.recv(1_000)
+        # Eight are drained, with three descriptors each under TLS, and for longer than this waits.
+        until(lambda: len(list(descriptors.iterdir())) <= before + 8 * 3 + 4, seconds=10)
+        # A chunked body counts against the same limit.
+        with pytest.raises(OSError):
+            call(open_site.connect(), "POST", "/subjects/a", iter([b" " * (1 << 20)] * 3))
+    until(lambda: len(list(descriptors.iterdir())) <= before + 2, seconds=10)
 
 
 def test_a_client_that_expects_100_is_refused_before_it_sends(open_site):
@@ -287,11 +409,10 @@ def test_bodies_and_paths_as_clients_send_them(open_site):
             call(connection, "POST", path, STRING, Content_Type=f"application/{kind}") == registered
         )
     assert call(connection, "POST", path, iter([STRING[:5], STRING[5:]])) == registered
-    assert (
-        call(connection, "POST", path, gzip.compress(STRING), Content_Encoding="gzip") == registered
-    )
-    assert call(connection, "POST", path, STRING, Content_Encoding="gzip")[0] == 400
-    assert call(connection, "POST", path, STRING, Content_Encoding="br")[0] == 415
+    assert call(connection, "POST", path, STRING, Content_Encoding="utf8") == registered
+    assert call(connection, "POST", path, b"{", Content_Encoding="utf8")[0] == 400
+    status, error = call(connection, "POST", path, gzip.compress(STRING), Content_Encoding="gzip")
+    assert status == 415 and "uncompressed" in error["message"]
     assert call(connection, "GET", f"{path}/") == (200, [1])
     for subject in ("forms;a", "forms;a=b", "forms%3Ba=b"):
         assert call(connection, "GET", f"/subjects/{subject}/versions")[1]["error_code"] == 40401

@@ -96,7 +96,7 @@ final class CurlTransfer {
         if let file = request.identityFile {
             results.append(ccurl_set_text(handle, CURLOPT_SSLCERT, file))
         }
-        if let file = options.authorityFile {
+        if let file = request.authorityFile ?? options.authorityFile {
             results.append(ccurl_set_text(handle, CURLOPT_CAINFO, file))
             results.append(ccurl_set_text(handle, CURLOPT_CAPATH, nil))
         } else if let file = Self.systemAuthorityFile {
@@ -155,7 +155,8 @@ final class CurlTransfer {
         return .failure(
             HTTPError(
                 isTransient: !isUntrusted && code != CURLE_UNSUPPORTED_PROTOCOL,
-                detail: "\(request.url.authority): \(text)\(remedy)"
+                detail: "\(request.url.authority): \(text)\(remedy)",
+                isUntrusted: isUntrusted
             )
         )
     }

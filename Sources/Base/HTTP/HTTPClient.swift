@@ -27,6 +27,8 @@ package struct HTTPRequest: Sendable {
     package var allowsProxy = true
     /// A PEM file with the certificate and the key for a server that asks for one.
     package var identityFile: String?
+    /// A PEM file with the authorities to trust in place of the client's.
+    package var authorityFile: String?
 
     package init(_ method: Method, _ url: HTTPURL) {
         self.method = method
@@ -55,8 +57,11 @@ package struct HTTPError: Error {
     /// Whether another attempt may succeed without an operator.
     package let isTransient: Bool
     package let detail: String
+    /// The server's certificate failed verification, so nothing was sent.
+    package let isUntrusted: Bool
 
-    package init(isTransient: Bool, detail: String) {
+    package init(isTransient: Bool, detail: String, isUntrusted: Bool = false) {
+        self.isUntrusted = isUntrusted
         self.isTransient = isTransient
         self.detail = detail
     }

@@ -32,7 +32,10 @@ struct ResponseBuffer {
             guard let status, storage == nil else { return false }
             head = HTTPResponse(status: status)
         } else if let colon = line.firstIndex(of: ":") {
-            head?.headers[line[..<colon].lowercased()] = line[colon...].dropFirst().trimmed
+            let (name, value) = (line[..<colon].lowercased(), line[colon...].dropFirst().trimmed)
+            // A server sends one such line for each scheme that it takes.
+            let earlier = name == "www-authenticate" ? head?.headers[name] : nil
+            head?.headers[name] = earlier.map { "\($0), \(value)" } ?? value
         }
         return true
     }

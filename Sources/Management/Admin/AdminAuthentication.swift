@@ -38,16 +38,13 @@ struct AdminAuthentication: Sendable {
         if token == nil && users == .none { return .anonymous }
         guard let header else { return admitsAnonymous ? .anonymous : .missing }
         if token?.admits(header) == true { return .token }
-        let parts = header.split(separator: " ", maxSplits: 1)
-        switch parts.first?.lowercased() {
+        let parts = AuthorizationHeader(header)
+        switch parts.scheme {
         case "bearer":
             let reason = token == nil ? "the node has no token" : "wrong token"
             return .invalid(mechanism: "Bearer", reason: reason)
         case "basic" where users != .none:
-            guard parts.count == 2,
-                let pair = Base64.standard.decode(
-                    Array(parts[1].utf8.drop { $0 == UInt8(ascii: " ") })
-                ),
+            guard let pair = Base64.standard.decode(parts.credentials),
                 let colon = pair.firstIndex(of: UInt8(ascii: ":"))
             else { return .invalid(mechanism: "Basic", reason: "not Base64 of name:password") }
             return .password(user: Array(pair[..<colon]), password: Array(pair[(colon + 1)...]))

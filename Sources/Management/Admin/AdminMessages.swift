@@ -10,7 +10,7 @@ package struct AdminRequest: Sendable {
     package var segments: [String] = []
     package var authorization: String?
     /// Only on a port that asks for client certificates.
-    package var certificate: PresentedChain?
+    package var certificate: (any PresentedChain)?
     /// The page a browser sends the request for.
     package var origin: String?
     /// The name and port that the client used to reach the server.

@@ -14,10 +14,9 @@ package struct AdminToken: Sendable {
     ///
     /// Takes the same time whatever part of the token is right.
     package func admits(_ authorization: String?) -> Bool {
-        guard let authorization else { return false }
-        let parts = authorization.split(separator: " ", maxSplits: 1)
-        guard parts.count == 2, parts[0].lowercased() == "bearer" else { return false }
-        let given = Array(parts[1].utf8)
+        let header = AuthorizationHeader(authorization)
+        guard header.scheme == "bearer" else { return false }
+        let given = header.rest
         var difference = given.count ^ bytes.count
         for index in bytes.indices {
             let other = given.isEmpty ? 0 : given[index % given.count]

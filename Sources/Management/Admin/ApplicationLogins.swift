@@ -5,12 +5,13 @@ import Security
 /// Each request is checked anew, so nothing that has expired counts on a connection that stays open.
 package protocol ApplicationLogins: Sendable {
     var takesTokens: Bool { get }
+    var tokensNeedCertificate: Bool { get }
     /// Whether a certificate alone is a login.
     var takesCertificates: Bool { get }
 
     /// Both do their work off the caller's thread.
-    func logIn(token: [UInt8], certificate: PresentedChain?) async -> ApplicationLogin
-    func logIn(certificate: PresentedChain) async -> ApplicationLogin
+    func logIn(token: [UInt8], certificate: (any PresentedChain)?) async -> ApplicationLogin
+    func logIn(certificate: any PresentedChain) async -> ApplicationLogin
 }
 
 /// The result of checking a token or a certificate; a reason never quotes the token.

@@ -20,12 +20,13 @@ package final class RegistryRoutes: HTTPRoutes {
 
     private typealias Node = (backend: any RegistryBackend, access: any AdminAccess)
 
-    private let token: AdminToken?
-    /// Without the token: that one is set must not shut out clients that a listener admits.
     private let authentication: AdminAuthentication
+    /// Also with a token: that one is set must not shut out clients that a listener admits.
+    private let admitsAnonymous: Bool
     private let applications: any ApplicationLogins
     private let hosts: AllowedHosts
     private let logins = PendingLogins()
+    private let checks = LoginQueue()
     private let published = Mutex<Node?>(nil)
 
     package init(
@@ -35,8 +36,8 @@ package final class RegistryRoutes: HTTPRoutes {
         hosts: AllowedHosts
     ) {
         // Where nobody logs in, sending the token must not take rights away.
-        self.token = users == .none ? nil : token
-        authentication = AdminAuthentication(token: nil, users: users)
+        authentication = AdminAuthentication(token: users == .none ? nil : token, users: users)
+        admitsAnonymous = users != .required
         self.applications = applications
         self.hosts = hosts
     }
@@ -64,7 +65,7 @@ package final class RegistryRoutes: HTTPRoutes {
         guard request.origin == nil, request.fetchSite ?? "none" == "none" else {
             return .now(error(403, "requests of web pages are refused"))
         }
-        if authentication.admitsAnonymous, !hosts.allows(request.host) {
+        if admitsAnonymous, !hosts.allows(request.host) {
             let message =
                 "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
                 + "IP address, or add the name to the nodes' setting admin.allowed.hosts "
@@ -101,42 +102,44 @@ package final class RegistryRoutes: HTTPRoutes {
 
     /// The header decides, as SASL does on a listener; a certificate names the client only without one.
     private func logIn(_ request: AdminRequest, with access: any AdminAccess) async -> Login {
-        if token?.admits(request.authorization) == true { return .token }
-        let stranger = Self.client(.anonymous, of: request)
+        let client = Self.client(.anonymous, of: request)
         let (mechanism, result): (String, ApplicationLogin)
         switch authentication.credentials(in: request.authorization) {
         case .token: return .token
         case .password(let user, let password):
-            return switch await logins.check(user, password, of: stranger, with: access) {
+            return switch await logins.check(user, password, of: client, with: access) {
             case .busy: .refused(busy)
             case .rejected: .refused(challenge)
             case .accepted(let user): .user(user)
             }
         case .anonymous, .missing:
             guard applications.takesCertificates, let chain = request.certificate else {
-                return authentication.admitsAnonymous ? .user(.anonymous) : .refused(challenge)
+                return admitsAnonymous ? .user(.anonymous) : .refused(challenge)
             }
-            (mechanism, result) = ("certificate", await applications.logIn(certificate: chain))
+            mechanism = "certificate"
+            result = await checks.run(for: client.host) {
+                await applications.logIn(certificate: chain)
+            }
         case .invalid("Bearer", _) where applications.takesTokens:
-            let text = request.authorization?.utf8.drop { $0 != 0x20 }.drop { $0 == 0x20 }
-            let token = text.map(Array.init) ?? []
+            let token = AuthorizationHeader(request.authorization).credentials
             mechanism = "Bearer"
-            result = await applications.logIn(token: token, certificate: request.certificate)
+            result = await checks.run(for: client.host) {
+                await applications.logIn(token: token, certificate: request.certificate)
+            }
         case .invalid(let scheme, let reason):
-            mechanism = scheme
-            result = .rejected(user: nil, reason: scheme == "Bearer" ? "wrong token" : reason)
+            (mechanism, result) = (scheme, .rejected(user: nil, reason: reason))
         }
         switch result {
         case .accepted(let principal): return .user(principal)
         case .unavailable(let reason):
             return .refused(error(503, "the login cannot be checked now: \(reason); retry"))
         case .rejected(let user, let reason):
-            access.audit.loginFailed(stranger, user: user, mechanism: mechanism, reason: reason)
+            access.audit.loginFailed(client, user: user, mechanism: mechanism, reason: reason)
             // A client presents whatever certificate it has, and would be served without it.
-            if request.authorization == nil, authentication.admitsAnonymous {
+            if request.authorization == nil, admitsAnonymous {
                 return .user(.anonymous)
             }
-            let isDelayed = await logins.delayRejection(of: stranger, with: access)
+            let isDelayed = await logins.delayRejection(of: client, with: access)
             return .refused(isDelayed ? challenge : busy)
         }
     }
@@ -146,7 +149,11 @@ package final class RegistryRoutes: HTTPRoutes {
     /// The same for missing and for wrong credentials.
     private var challenge: AdminResponse {
         var ways = ["a user's name and password (HTTP Basic)"]
-        if applications.takesTokens { ways.append("a valid OAuth token (Authorization: Bearer)") }
+        if applications.takesTokens {
+            let also =
+                applications.tokensNeedCertificate ? " with a trusted client certificate" : ""
+            ways.append("a valid OAuth token (Authorization: Bearer)" + also)
+        }
         if applications.takesCertificates { ways.append("a trusted client certificate") }
         let response = error(401, "this needs " + ways.joined(separator: ", or "))
             .adding("WWW-Authenticate", "Basic realm=\"chronik\", charset=\"UTF-8\"")

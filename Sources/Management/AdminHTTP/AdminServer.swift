@@ -221,9 +221,14 @@ package final class AdminServer: Sendable {
         if bodyCount.pointee > 0 {
             let bytes = UnsafeRawBufferPointer(start: body, count: bodyCount.pointee)
             bodyCount.pointee = 0
-            return exchange.body.withLock { $0.append(bytes, limit: limit) } ? .YES : .NO
+            let readsOn = exchange.body.withLock {
+                $0.append(bytes, limit: limit, drain: server.drain)
+            }
+            return readsOn ? .YES : .NO
         }
-        if let response = exchange.response { return server.send(response, connection) }
+        if let response = exchange.response {
+            return server.send(response, to: exchange, connection)
+        }
         return server.answer(
             exchange,
             connection,
@@ -260,9 +265,9 @@ package final class AdminServer: Sendable {
     private func begin(_ connection: OpaquePointer, limit: Int) -> MHD_Result {
         guard let text = Self.header("Content-Length", of: connection) else { return .YES }
         guard let length = Int(text), length <= limit else {
-            relayed(connection)?.isDraining.store(true, ordering: .releasing)
-            drain.begin(chronik_mhd_descriptor(connection))
-            return send(.tooLarge(limit), connection)
+            let task = drain.begin(chronik_mhd_descriptor(connection))
+            relayed(connection)?.drain.withLock { $0 = task }
+            return refuseBody(over: limit, connection)
         }
         return .YES
     }
@@ -288,18 +293,16 @@ package final class AdminServer: Sendable {
         )
         request.segments = path.utf8.split(separator: UInt8(ascii: "/")).map(Self.unescaped)
         request.query = Self.query(of: connection)
-        do {
-            let encoding = Self.header("Content-Encoding", of: connection)
-            request.body = try exchange.body.withLock { $0 }.decoded(from: encoding, limit: limit)
-        } catch {
-            return send(error, connection)
+        guard let body = exchange.body.withLock({ $0.bytes }) else {
+            return refuseBody(over: limit, connection)
         }
+        request.body = body
         request.certificate = relayed(connection)?.chain.withLock { $0 }
         request.cookies = Self.header("Cookie", of: connection)
         request.fetchSite = Self.header("Sec-Fetch-Site", of: connection)
         request.consoleKey = Self.header("X-Chronik-Console", of: connection)
         switch routes.answer(request) {
-        case .now(let response): return send(response, connection)
+        case .now(let response): return send(response, to: exchange, connection)
         case .asking(let ask): return start(exchange, connection, ask, deadlines)
         case .askingStore(let ask): return start(exchange, connection, ask, storeDeadlines)
         }
@@ -337,8 +340,24 @@ package final class AdminServer: Sendable {
         state.withLock { _ = $0.waiting.removeValue(forKey: ObjectIdentifier(exchange)) }
     }
 
-    private func send(_ refusal: RequestBody.Refusal, _ connection: OpaquePointer) -> MHD_Result {
-        send(routes.error(refusal.status, refusal.message), connection)
+    private func refuseBody(over limit: Int, _ connection: OpaquePointer) -> MHD_Result {
+        send(routes.error(413, "a body may have at most \(limit) bytes"), connection)
+    }
+
+    /// Names compression as the cause where a route could not read the body.
+    ///
+    /// The header alone refuses nothing: some clients give the character set there.
+    private func send(
+        _ response: AdminResponse,
+        to exchange: Exchange,
+        _ connection: OpaquePointer
+    ) -> MHD_Result {
+        guard [400, 422].contains(response.status),
+            let encoding = Self.header("Content-Encoding", of: connection),
+            encoding.lowercased() != "identity", !exchange.body.withLock({ $0.isText })
+        else { return send(response, connection) }
+        let message = "a Content-Encoding is not supported; send the body uncompressed, as UTF-8"
+        return send(routes.error(415, message), connection)
     }
 
     private func send(_ response: AdminResponse, _ connection: OpaquePointer) -> MHD_Result {

@@ -6,9 +6,9 @@ import Synchronization
 /// What a relay and the HTTP server share about one connection.
 final class RelayedConnection: Sendable {
     /// Set before the first byte of a request is relayed.
-    let chain = Mutex<PresentedChain?>(nil)
-    /// The server has responded and ended its side, and the client may still be sending a body.
-    let isDraining = Atomic(false)
+    let chain = Mutex<(any PresentedChain)?>(nil)
+    /// Reads on after the server has responded and ended its side; the connection ends with it.
+    let drain = Mutex<Task<Void, Never>?>(nil)
 }
 
 /// Terminates the TLS of one connection, and relays its plaintext to and from the HTTP server.
@@ -43,7 +43,11 @@ final class TLSRelay: @unchecked Sendable {
     /// Returns once the connection has ended, with both sockets closed.
     func run(_ tls: any TLSAcceptor) async throws(TLSRefusal) {
         // The server sends nothing unasked: during the handshake this only notices that it closes.
-        let responses = Task.immediate(executorPreference: loop) { await self.relayResponses() }
+        let responses = Task.immediate(executorPreference: loop) {
+            await self.relayResponses()
+            await self.shared.drain.withLock { $0 }?.value
+            self.close()
+        }
         do {
             let connection = try await tls.accept(outer, on: loop)
             shared.chain.withLock { $0 = connection.chain }
@@ -67,13 +71,6 @@ final class TLSRelay: @unchecked Sendable {
     }
 
     private func relayResponses() async {
-        defer {
-            if shared.isDraining.load(ordering: .acquiring) {
-                _ = loop.schedule(after: UploadDrain.timeout) { [weak self] in self?.close() }
-            } else {
-                close()
-            }
-        }
         guard (try? await inner.peek()) != nil else { return }
         let block = ByteStorage(capacity: Self.blockBytes)
         while let bytes = await Self.read(inner, into: block) {

@@ -8,8 +8,23 @@ import Synchronization
 /// The daemon closes the connection after the 413. Most clients read only once they have sent
 /// everything, and would get a broken pipe instead.
 final class UploadDrain: Sendable {
+    /// One of the connections that may be drained, for as long as this object lives.
+    final class Permit: Sendable {
+        private let drain: UploadDrain
+        private let deadline: Int64
+
+        fileprivate init(of drain: UploadDrain) {
+            self.drain = drain
+            deadline = drain.loop.clock.monotonicNanoseconds + UploadDrain.timeout
+        }
+
+        deinit { drain.connections.subtract(1, ordering: .relaxed) }
+
+        var hasExpired: Bool { drain.loop.clock.monotonicNanoseconds > deadline }
+    }
+
     static let maxBytes = 128 << 20
-    static let timeout = Int64.seconds(30)
+    private static let timeout = Int64.seconds(30)
     private static let maxConnections = 8
 
     private let loop: EventLoop
@@ -17,14 +32,26 @@ final class UploadDrain: Sendable {
 
     init(on loop: EventLoop) { self.loop = loop }
 
+    /// `nil` at the limit of connections.
+    func admit() -> Permit? {
+        if connections.add(1, ordering: .relaxed).newValue <= Self.maxConnections {
+            return Permit(of: self)
+        }
+        connections.subtract(1, ordering: .relaxed)
+        return nil
+    }
+
     /// Keeps the connection open, by a copy of `descriptor`, until its client closes or a limit.
-    func begin(_ descriptor: Int32) {
-        let isAdmitted = connections.add(1, ordering: .relaxed).newValue <= Self.maxConnections
-        let copy = isAdmitted ? fcntl(descriptor, F_DUPFD_CLOEXEC, 0) : -1
-        guard copy >= 0 else { return _ = connections.subtract(1, ordering: .relaxed) }
-        Task(executorPreference: loop) { [self] in
+    ///
+    /// `nil` if the connection is not drained.
+    func begin(_ descriptor: Int32) -> Task<Void, Never>? {
+        var permit = admit()
+        let copy = permit == nil ? -1 : fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
+        guard copy >= 0 else { return nil }
+        return Task(executorPreference: loop) { [self] in
             await drain(copy)
-            connections.subtract(1, ordering: .relaxed)
+            // Here, since the task may be kept for longer than it runs.
+            permit = nil
         }
     }
 

@@ -32,7 +32,7 @@ extension ValueType<[String]> {
         allowed: "names of listeners with commas between, or none",
         parse: { text in
             let names = text.listItems.map { $0.uppercased() }
-            return text == "none" ? [] : names.isEmpty ? nil : names
+            return names == ["NONE"] ? [] : names.isEmpty ? nil : names
         },
         text: { $0.isEmpty ? "none" : $0.joined(separator: ",") },
         plain: { $0.isEmpty ? "none" : $0.joined(separator: ",") },

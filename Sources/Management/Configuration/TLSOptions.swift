@@ -229,7 +229,3 @@ extension ServerConfiguration {
             }
     }
 }
-
-extension ListenerSettings {
-    var asksForCertificates: Bool { tls.map { $0.clientAuthentication != .none } ?? false }
-}

@@ -33,10 +33,10 @@ package struct ListenerSettings: Sendable {
         !securityProtocol.usesSASL && tls?.clientAuthentication != .required
     }
 
+    package var asksForCertificates: Bool { tls.map { $0.clientAuthentication != .none } ?? false }
+
     /// Whether a client's certificate gives its principal; with SASL it never does, as in Kafka.
-    package var takesCertificates: Bool {
-        !securityProtocol.usesSASL && tls.map { $0.clientAuthentication != .none } == true
-    }
+    package var takesCertificates: Bool { !securityProtocol.usesSASL && asksForCertificates }
 
     package var takesTokens: Bool {
         securityProtocol.usesSASL && sasl.mechanisms.contains(.oauthBearer)

@@ -13,7 +13,7 @@ package protocol TLSAcceptor: Sendable {
     /// it now.
     ///
     /// It checks signatures, so it is not called on a loop.
-    func verifiedSubject(of chain: PresentedChain) throws(TLSRefusal) -> String
+    func verifiedSubject(of chain: any PresentedChain) throws(TLSRefusal) -> String
 
     /// When the certificate in use expires, in seconds since 1970.
     var certificateExpiry: Int64 { get }
@@ -21,12 +21,8 @@ package protocol TLSAcceptor: Sendable {
 
 /// A client's certificate, whose key it has proved to hold, and the issuers that it sent along.
 ///
-/// Nothing in it is verified.
-package struct PresentedChain: Equatable, Sendable {
-    package let pem: [UInt8]
-
-    package init(pem: [UInt8]) { self.pem = pem }
-}
+/// Nothing in it is verified, and only a ``TLSAcceptor`` can read it.
+package protocol PresentedChain: Sendable {}
 
 /// A connection whose handshake has succeeded.
 package struct TLSConnection: Sendable {
@@ -35,9 +31,9 @@ package struct TLSConnection: Sendable {
     /// The subject of the client's verified certificate, in the form of RFC 2253.
     package let subject: String?
     /// In place of `subject`, on a port that leaves the verification to listeners.
-    package let chain: PresentedChain?
+    package let chain: (any PresentedChain)?
 
-    package init(socket: Socket, subject: String?, chain: PresentedChain? = nil) {
+    package init(socket: Socket, subject: String?, chain: (any PresentedChain)? = nil) {
         self.chain = chain
         self.socket = socket
         self.subject = subject

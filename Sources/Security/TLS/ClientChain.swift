@@ -1,9 +1,23 @@
-import Bytes
 import COpenSSL
 import Security
+import Synchronization
 
 /// Client certificates on a port that has no authorities of its own, and asks listeners afterwards.
-enum ClientChain {
+final class ClientChain: PresentedChain, @unchecked Sendable {
+    // Unchecked: the certificates are only read, and OpenSSL counts references atomically.
+    private struct Rejection {
+        weak var credentials: Credentials?
+        let reason: String
+    }
+
+    /// Further ones are ignored; Java takes no longer chain either.
+    private static let maxCertificates = 10
+
+    /// The client's own first.
+    private let certificates: [Certificate]
+    /// Each holds until its listener's files change, so a connection's requests do not repeat it.
+    private let rejections = Mutex<[Rejection]>([])
+
     /// Makes the handshake ask for a certificate, and succeed with any or none.
     ///
     /// OpenSSL still demands the proof that the client holds the certificate's key.
@@ -14,43 +28,51 @@ enum ClientChain {
     }
 
     /// `nil` if the client sent no certificate.
-    static func presented(on socket: TLSSocket) -> PresentedChain? {
-        guard var pem = socket.certificate?.pem else { return nil }
+    init?(presentedOn socket: TLSSocket) {
+        guard let own = socket.certificate else { return nil }
         let issuers = SSL_get_peer_cert_chain(socket.ssl)
-        for place in 0..<max(0, OPENSSL_sk_num(issuers)) {
-            guard let x509 = OpaquePointer(OPENSSL_sk_value(issuers, place)), X509_up_ref(x509) == 1
-            else { continue }
-            pem += Certificate(owning: x509).pem
-        }
-        return PresentedChain(pem: pem)
+        let places = (0..<max(0, OPENSSL_sk_num(issuers))).prefix(Self.maxCertificates - 1)
+        certificates =
+            [own]
+            + places.compactMap { place -> Certificate? in
+                guard let x509 = OpaquePointer(OPENSSL_sk_value(issuers, place)),
+                    X509_up_ref(x509) == 1
+                else { return nil }
+                return Certificate(owning: x509)
+            }
     }
 
     /// The client's own certificate, verified with the parameters of a handshake on `credentials`.
-    static func verify(
-        _ chain: PresentedChain,
-        by credentials: Credentials
-    ) throws(TLSError) -> Certificate {
+    func verify(by credentials: Credentials) throws(TLSError) -> Certificate {
+        let known = rejections.withLock { $0.first { $0.credentials === credentials }?.reason }
+        if let known { throw .untrusted(reason: known) }
         ErrorQueue.clear()
-        let all = try Credentials.certificates(ByteSlice(chain.pem), "the client's certificate")
         let (issuers, check) = (OPENSSL_sk_new_null(), X509_STORE_CTX_new())
         defer {
             X509_STORE_CTX_free(check)
             OPENSSL_sk_free(issuers)
             ErrorQueue.clear()
-            withExtendedLifetime((all, credentials)) {}
+            withExtendedLifetime((certificates, credentials)) {}
         }
         let store = SSL_CTX_get_cert_store(credentials.context)
         guard issuers != nil, check != nil,
-            all.allSatisfy({ OPENSSL_sk_push(issuers, UnsafeRawPointer($0.x509)) > 0 }),
-            X509_STORE_CTX_init(check, store, all[0].x509, issuers) == 1,
+            certificates.allSatisfy({ OPENSSL_sk_push(issuers, UnsafeRawPointer($0.x509)) > 0 }),
+            X509_STORE_CTX_init(check, store, certificates[0].x509, issuers) == 1,
             X509_STORE_CTX_set_default(check, "ssl_client") == 1
         else { throw .handshake(reason: ErrorQueue.take().text) }
         let level = SSL_CTX_get_security_level(credentials.context)
         X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(check), level)
         guard X509_verify_cert(check) == 1 else {
-            let code = Int(X509_STORE_CTX_get_error(check))
-            throw .untrusted(reason: String(cString: X509_verify_cert_error_string(code)))
+            let code = X509_STORE_CTX_get_error(check)
+            let reason = String(cString: X509_verify_cert_error_string(Int(code)))
+            if code != X509_V_ERR_CERT_NOT_YET_VALID {
+                rejections.withLock {
+                    $0.removeAll { $0.credentials == nil }
+                    $0.append(Rejection(credentials: credentials, reason: reason))
+                }
+            }
+            throw .untrusted(reason: reason)
         }
-        return all[0]
+        return certificates[0]
     }
 }

@@ -35,6 +35,12 @@ package final class ClientTLS: Sendable {
         return try MemoryFile(identity.pem)
     }
 
+    /// The trusted authorities as PEM, for libcurl; `nil` if they are the system's.
+    package func authorityFile() throws(TLSError) -> MemoryFile? {
+        credentials.authorities.isEmpty
+            ? nil : try MemoryFile(credentials.authorities.flatMap(\.pem))
+    }
+
     /// Performs the handshake, which closing `socket` ends.
     ///
     /// After an error the caller closes it.

@@ -91,16 +91,17 @@ package final class ServerTLS: TLSAcceptor {
             throw TLSRefusal(error)
         }
         guard verifiers.isEmpty, let certificate = secured.certificate else {
-            let chain = ClientChain.presented(on: secured)
+            let chain = ClientChain(presentedOn: secured)
             return TLSConnection(socket: secured, subject: nil, chain: chain)
         }
         return TLSConnection(socket: secured, subject: try Self.subject(of: certificate))
     }
 
-    package func verifiedSubject(of chain: PresentedChain) throws(TLSRefusal) -> String {
+    package func verifiedSubject(of chain: any PresentedChain) throws(TLSRefusal) -> String {
+        guard let chain = chain as? ClientChain else { throw .certificate("it is of no handshake") }
         let certificate: Certificate
         do {
-            certificate = try ClientChain.verify(chain, by: store.latest)
+            certificate = try chain.verify(by: store.latest)
         } catch {
             throw TLSRefusal(error)
         }

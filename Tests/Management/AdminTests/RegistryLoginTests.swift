@@ -4,12 +4,21 @@ import Testing
 
 @testable import Admin
 
-/// The token `good` is `app`'s and `later` cannot be checked; the certificate `[1]` is `machine`'s.
+private final class Started: Sendable {
+    let count = Mutex(0)
+}
+
+private struct NumberedChain: PresentedChain {
+    let number: UInt8
+}
+
+/// The token `good` is `app`'s and `later` cannot be checked; the certificate 1 is `machine`'s.
 private struct ScriptedLogins: ApplicationLogins {
     var takesTokens = true
+    var tokensNeedCertificate = false
     var takesCertificates = true
 
-    func logIn(token: [UInt8], certificate: PresentedChain?) -> ApplicationLogin {
+    func logIn(token: [UInt8], certificate: (any PresentedChain)?) -> ApplicationLogin {
         switch String(decoding: token, as: UTF8.self) {
         case "good": .accepted(Principal(user: "app"))
         case "later": .unavailable(reason: "no keys")
@@ -17,8 +26,8 @@ private struct ScriptedLogins: ApplicationLogins {
         }
     }
 
-    func logIn(certificate: PresentedChain) -> ApplicationLogin {
-        certificate.pem == [1]
+    func logIn(certificate: any PresentedChain) -> ApplicationLogin {
+        (certificate as? NumberedChain)?.number == 1
             ? .accepted(Principal(user: "machine")) : .rejected(user: nil, reason: "untrusted")
     }
 }
@@ -53,7 +62,7 @@ private struct EchoingRegistry: RegistryBackend {
         )
         routes.publish(EchoingRegistry(), access: access)
         var request = AdminRequest(method: "GET", path: "/subjects", authorization: header)
-        request.certificate = certificate.map { PresentedChain(pem: [$0]) }
+        request.certificate = certificate.map { NumberedChain(number: $0) }
         guard case .asking(let ask) = routes.answer(request) else { return "not asked" }
         let response = await ask()()
         return response.status == 200 ? response.body : "\(response.status)"
@@ -86,6 +95,34 @@ private struct EchoingRegistry: RegistryBackend {
         #expect(await logIn(certificate: 2, users: .optional) == "User:ANONYMOUS")
         #expect(await logIn(certificate: 1, users: .optional) == "User:machine")
         #expect(await logIn("Bearer bad", users: .optional) == "401")
+    }
+
+    @Test func `waits behind a few of its address, up to a limit, and never behind others`() async {
+        let queue = LoginQueue()
+        let (gate, opening) = AsyncStream.makeStream(of: Void.self)
+        let opened = Task { for await _ in gate {} }
+        let started = Started()
+        let accepted = ApplicationLogin.accepted(.anonymous)
+        await withTaskGroup(of: ApplicationLogin.self) { group in
+            for _ in 0...LoginQueue.limitPerHost {
+                group.addTask {
+                    await queue.run(for: "a") {
+                        started.count.withLock { $0 += 1 }
+                        await opened.value
+                        return accepted
+                    }
+                }
+            }
+            let first = await group.next()
+            #expect(first == .unavailable(reason: "96 logins of this address are waiting"))
+            #expect(await queue.run(for: "b") { accepted } == accepted)
+            let running = started.count.withLock { $0 }
+            #expect(running <= LoginQueue.runningPerHost)
+            opening.finish()
+            for await result in group { #expect(result == accepted) }
+        }
+        let total = started.count.withLock { $0 }
+        #expect(total == LoginQueue.limitPerHost)
     }
 
     @Test func `takes nothing that no listener takes`() async {

@@ -62,6 +62,7 @@ import Testing
         let named = try naming("certs,TOKENS", Self.tls)
         #expect(named.server.registryLoginListeners == ["CERTS", "TOKENS"])
         #expect(try naming("none").server.registryLoginListeners.isEmpty)
+        #expect(try naming("NONE").server.registryLoginListeners.isEmpty)
         #expect(Parsed.refusal { try naming("CERTS") }.contains("set admin.tls.cert.file"))
         #expect(
             Parsed.refusal { try naming("OTHER") }.contains("names OTHER, which is no listener")

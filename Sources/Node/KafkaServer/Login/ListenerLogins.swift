@@ -25,6 +25,7 @@ package struct ListenerLogins: ApplicationLogins {
     /// The listeners for which clients must be asked for a certificate.
     package var verifiers: [any TLSAcceptor] { (ofCertificates + ofTokens).map(\.tls) }
     package var takesTokens: Bool { tokens != nil }
+    package var tokensNeedCertificate: Bool { !ofTokens.isEmpty }
     package var takesCertificates: Bool { !ofCertificates.isEmpty }
 
     package init(
@@ -48,8 +49,9 @@ package struct ListenerLogins: ApplicationLogins {
             ? nil : platform.makeWorker(name: "registry-certificates")
     }
 
-    package func logIn(token: [UInt8], certificate: PresentedChain?) async -> ApplicationLogin {
-        if !ofTokens.isEmpty {
+    package func logIn(token: [UInt8], certificate: (any PresentedChain)?) async -> ApplicationLogin
+    {
+        if tokensNeedCertificate {
             guard let certificate else {
                 return .rejected(user: nil, reason: "the token's listener requires a certificate")
             }
@@ -65,13 +67,15 @@ package struct ListenerLogins: ApplicationLogins {
         }
     }
 
-    package func logIn(certificate: PresentedChain) async -> ApplicationLogin {
+    package func logIn(certificate: any PresentedChain) async -> ApplicationLogin {
         await verify(certificate, by: ofCertificates)
     }
 
     /// The first listener that admits the certificate decides; on SASL_SSL it names nobody.
-    private func verify(_ chain: PresentedChain, by verifiers: [Verifier]) async -> ApplicationLogin
-    {
+    private func verify(
+        _ chain: any PresentedChain,
+        by verifiers: [Verifier]
+    ) async -> ApplicationLogin {
         guard let worker else { return .rejected(user: nil, reason: "no listener takes it") }
         return await worker.run {
             var subject: String?

@@ -87,7 +87,9 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
     ) async throws(CommandError) -> [ClientError] {
         var settings = settings
         settings.check = self
-        if brokers.count > 1 || !adminPorts.isEmpty { settings.connectTimeout = Self.surveyTimeout }
+        if brokers.count > 1 || !adminPorts.isEmpty {
+            settings.connectTimeout = min(settings.connectTimeout, Self.surveyTimeout)
+        }
         let attempts = brokers.map { [settings] address in
             Task(executorPreference: loop) { () -> ClientError? in
                 do throws(ClientError) {

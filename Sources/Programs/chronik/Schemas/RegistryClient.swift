@@ -14,6 +14,8 @@ final class RegistryClient {
         let status: Int
         let code: Int64
         let message: String
+        /// Replaces the remedy of a 401.
+        var loginRemedy: String?
 
         /// A timeout, a failure to forward, or no leader.
         var isTransient: Bool { (502...504).contains(status) || (50002...50004).contains(code) }
@@ -26,8 +28,10 @@ final class RegistryClient {
         private var remedy: String? {
             switch (status, code) {
             case (401, _):
-                "add --registry-user and its password, or --registry-token-file; the brokers' token "
-                    + "or certificate goes only to an HTTPS or loopback address that they name"
+                loginRemedy
+                    ?? "add --registry-user and its password, or --registry-token-file; the brokers' "
+                    + "login goes only to a registry that they name, and unencrypted only to "
+                    + "loopback or to a --registry with http://"
             case (403, _): "log in as a user whose ACLs allow it; see `chronik acl list`"
             case (_, 40401): "see `chronik schema subjects --deleted`"
             case (_, 40402): "see `chronik schema versions --deleted`"
@@ -62,17 +66,20 @@ final class RegistryClient {
     }
 
     /// Retries while the registry has no leader; a deletion, which may have taken effect, is sent once.
+    ///
+    /// `onlyReads` marks a POST that changes nothing, for which the admin token is enough.
     @discardableResult
     func send(
         _ method: HTTPRequest.Method,
         _ path: [String],
         query: [String: String] = [:],
-        body: JSONValue? = nil
+        body: JSONValue? = nil,
+        onlyReads: Bool = false
     ) async throws -> JSONValue {
         var (window, untried) = (RetryWindow(), endpoints.count)
         while true {
             do {
-                return try await sendOnce(method, path, query, body)
+                return try await sendOnce(method, path, query, body, onlyReads || method == .get)
             } catch {
                 let isSilent = CommandError(error).exitCode == .unavailable
                 guard method != .delete, isSilent || (error as? Refusal)?.isTransient == true
@@ -125,36 +132,36 @@ final class RegistryClient {
         _ method: HTTPRequest.Method,
         _ path: [String],
         _ query: [String: String],
-        _ body: JSONValue?
+        _ body: JSONValue?,
+        _ onlyReads: Bool
     ) async throws -> JSONValue {
-        let endpoint = endpoints[0]
-        var url = endpoint.url.appending("")
+        var url = endpoints[0].url.appending("")
         // A subject may contain slashes.
         url.path += path.map { $0.percentEncoded() }.joined(separator: "/")
         url.query = HTTPURL.encode(query)
         var request = HTTPRequest(method, url)
-        let login = endpoint.login(for: method)
-        request.headers["authorization"] = try await Self.authorization(login)
-        request.identityFile = endpoint.identity?.path
         request.headers["accept"] = Self.mediaType
         if method != .get { request.headers["content-type"] = Self.mediaType }
         if let body { request.body = ByteSlice(body.text) }
         request.maxResponseBytes = Self.maxResponseBytes
         // A proxy could read the credentials of a plain request.
         request.allowsProxy = url.isSecure
-        let response: HTTPResponse
-        do {
-            response = try await http.send(request)
-        } catch {
-            throw CommandError(
-                "no response from the registry at \(error.detail)",
-                remedy: "give its URL with --registry, as in https://HOST:8081",
-                exitCode: .unavailable
-            )
+        var loginRemedy: String?
+        var (response, sentToken) = try await transfer(request, onlyReads: onlyReads)
+        if response.status == 401, sentToken {
+            // The registry may serve this request without the token. The next one tries it again.
+            let takesTokens = response.headers["www-authenticate"]?.contains("Bearer") == true
+            if !takesTokens { endpoints[0].dropToken() }
+            let second = try await transfer(request, onlyReads: onlyReads, withToken: false)
+                .response
+            if takesTokens && [401, 403].contains(second.status) {
+                loginRemedy = "it refused the brokers' token; the node's audit log has the reason"
+            } else {
+                response = second
+            }
         }
-        hasResponded = true
-        if response.status == 401, endpoints[0].giveUp(login) {
-            return try await sendOnce(method, path, query, body)
+        if let reason = endpoints[0].reasonForNoLogin {
+            loginRemedy = "it did not get the brokers' login, since \(reason)"
         }
         let json = response.body.flatMap {
             try? JSONReader.parse(String(decoding: $0.array, as: UTF8.self)[...])
@@ -162,7 +169,12 @@ final class RegistryClient {
         if response.isSuccess, let json { return json }
         if let code = json?["error_code"]?.integerValue {
             let message = json?["message"]?.stringValue ?? "error \(code)"
-            throw Refusal(status: response.status, code: code, message: message)
+            throw Refusal(
+                status: response.status,
+                code: code,
+                message: message,
+                loginRemedy: loginRemedy
+            )
         }
         // A proxy in front of a registry has its own form of errors.
         if [401, 403, 502, 503, 504].contains(response.status) {
@@ -172,5 +184,37 @@ final class RegistryClient {
             "\(url) does not respond as a schema registry does (status \(response.status))",
             remedy: "give a node's schema.registry.addr, or another registry, with --registry"
         )
+    }
+
+    /// Adds the login, and sends the request to the first endpoint.
+    private func transfer(
+        _ plain: HTTPRequest,
+        onlyReads: Bool,
+        withToken: Bool = true
+    ) async throws -> (response: HTTPResponse, sentToken: Bool) {
+        var request = plain
+        // A copy, which keeps the files open during the transfer.
+        let endpoint = endpoints[0]
+        defer { withExtendedLifetime(endpoint) {} }
+        let login = endpoint.login(onlyReads: onlyReads, withToken: withToken)
+        request.headers["authorization"] = try await Self.authorization(login)
+        request.identityFile = endpoint.credentials.identity?.path
+        request.authorityFile = endpoint.credentials.authorities?.path
+        do {
+            let response = try await http.send(request)
+            hasResponded = true
+            if case .oauth = login { return (response, true) }
+            return (response, false)
+        } catch {
+            if error.isUntrusted, request.authorityFile != nil {
+                endpoints[0].dropCredentials()
+                return try await transfer(plain, onlyReads: onlyReads)
+            }
+            throw CommandError(
+                "no response from the registry at \(error.detail)",
+                remedy: "give its URL with --registry, as in https://HOST:8081",
+                exitCode: .unavailable
+            )
+        }
     }
 }

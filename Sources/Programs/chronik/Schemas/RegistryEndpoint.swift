@@ -5,50 +5,62 @@ import TLS
 /// One address of a registry, and the logins that may be sent there.
 struct RegistryEndpoint {
     enum Login {
-        /// A password or the admin token, as the value of the Authorization header.
+        /// A password or a token of the options, as the value of the Authorization header.
         case header(String)
         case oauth(any TokenSource)
         /// The certificate, if there is one.
         case noHeader
     }
 
+    /// What the command uses at the brokers, besides a password.
+    struct BrokerCredentials {
+        var token: (any TokenSource)?
+        /// The client's certificate and key.
+        var identity: MemoryFile?
+        /// The trust store of a client.properties.
+        var authorities: MemoryFile?
+
+        var hasLogin: Bool { token != nil || identity != nil }
+    }
+
     let url: HTTPURL
-    /// The client's certificate and key.
-    private(set) var identity: MemoryFile?
-    private let header: Login?
-    private var application: Login?
-    /// A registry may refuse the brokers' login, and serve the client without it.
-    private var isApplicationRefused = false
+    private(set) var credentials = BrokerCredentials()
+    /// Why the brokers' login is not sent, for the remedy of a 401.
+    private(set) var reasonForNoLogin: String?
+    private let header: String?
+    /// The header has the admin token, which reads every schema and changes none.
+    private let headerOnlyReads: Bool
 
-    init(_ endpoint: AdminEndpoint) {
+    init(_ endpoint: AdminEndpoint, isClusterLogin: Bool = false, reasonForNoLogin: String? = nil) {
         url = endpoint.url
-        header = endpoint.authorization.map(Login.header)
+        header = endpoint.authorization
+        headerOnlyReads = isClusterLogin && header?.hasPrefix("Bearer ") == true
+        self.reasonForNoLogin = reasonForNoLogin
     }
 
-    /// Adds what the client shows the brokers; `isExplicit` accepts a token without encryption.
-    mutating func lend(token: (any TokenSource)?, identity: MemoryFile?, isExplicit: Bool) {
-        if url.isSecure { self.identity = identity }
-        if let token, url.isSecure || url.isLoopback || isExplicit {
-            application = .oauth(token)
-        } else if self.identity != nil {
-            application = .noHeader
+    /// `isExplicit` accepts a token without encryption.
+    mutating func use(_ brokers: BrokerCredentials, isExplicit: Bool) {
+        if url.isSecure {
+            credentials = brokers
+        } else if url.isLoopback || isExplicit {
+            credentials.token = brokers.token
         }
     }
 
-    /// The admin token reads every schema and changes none, and a password does both.
-    func login(for method: HTTPRequest.Method) -> Login {
-        if case .header(let value) = header, method == .get || !value.hasPrefix("Bearer ") {
-            return .header(value)
-        }
-        return (isApplicationRefused ? nil : application) ?? header ?? .noHeader
+    func login(onlyReads: Bool, withToken: Bool = true) -> Login {
+        if let header, onlyReads || !headerOnlyReads { return .header(header) }
+        if withToken, let token = credentials.token { return .oauth(token) }
+        return credentials.identity == nil ? header.map(Login.header) ?? .noHeader : .noHeader
     }
 
-    /// After a 401; false if there is no other login to try.
-    mutating func giveUp(_ login: Login) -> Bool {
-        if case .header = login { return false }
-        guard !isApplicationRefused, application != nil else { return false }
-        if case .noHeader = login, header == nil { return false }
-        isApplicationRefused = true
-        return true
+    /// For a registry that takes no tokens.
+    mutating func dropToken() { credentials.token = nil }
+
+    /// For a registry that the brokers' trust store does not cover, though the system's may.
+    mutating func dropCredentials() {
+        if credentials.hasLogin {
+            reasonForNoLogin = "the trust store of --command-config lacks the registry's authority"
+        }
+        credentials = BrokerCredentials()
     }
 }

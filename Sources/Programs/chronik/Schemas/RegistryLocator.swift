@@ -10,6 +10,9 @@ import TLS
 ///
 /// The cluster's login goes only to a registry that the brokers name: any other is somebody else's.
 struct RegistryLocator {
+    /// For brokers that are asked only whether a given registry is theirs, which may need no login.
+    private static let shortTimeout = Int64.seconds(2)
+
     let options: ConnectionOptions
     let context: CommandContext
 
@@ -17,24 +20,38 @@ struct RegistryLocator {
     func endpoints() async throws -> [RegistryEndpoint] {
         let hasOwnLogin = ConnectionKey.registryLogin.contains { options[$0] != nil }
         let clusterKeys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
-        let lendsLogin = !hasOwnLogin && clusterKeys.contains { options[$0] != nil }
+        let usesClusterLogin = !hasOwnLogin && clusterKeys.contains { options[$0] != nil }
         if options[.registryUser] != nil, try options.secret(.registryPassword) == nil {
             throw CommandError.usage(
                 "--registry-user needs a password",
                 remedy: "set CHRONIK_REGISTRY_PASSWORD, or add --registry-password-file"
             )
         }
-        let application = hasOwnLogin ? nil : try applicationLogin()
+        let credentials = brokerCredentials(hasOwnLogin: hasOwnLogin)
         let given = try options.value(.registry, ValueKind<String>.name("URL").list)
         let texts: [String]
         if let given {
             texts = given
-            guard lendsLogin || application != nil, options[.brokers] != nil,
-                (try? await survey()) != nil
-            else { return try texts.map { RegistryEndpoint(try endpoint($0, lendsLogin: false)) } }
+            func foreign(_ reason: String? = nil) throws -> [RegistryEndpoint] {
+                try given.map {
+                    RegistryEndpoint(
+                        try endpoint($0, usesClusterLogin: false),
+                        reasonForNoLogin: reason
+                    )
+                }
+            }
+            guard usesClusterLogin || credentials.hasLogin || credentials.authorities != nil,
+                options[.brokers] != nil
+            else { return try foreign() }
+            do {
+                try await survey(timeout: usesClusterLogin ? nil : Self.shortTimeout)
+            } catch {
+                let cause = CommandError(error).message ?? "no response"
+                return try foreign("the brokers could not be asked whether it is theirs: \(cause)")
+            }
         } else {
             try await survey()
-            texts = try namedByBrokers(sendsCredentials: hasOwnLogin || lendsLogin)
+            texts = try namedByBrokers(sendsCredentials: hasOwnLogin || usesClusterLogin)
         }
         guard !texts.isEmpty else {
             throw CommandError(
@@ -44,35 +61,44 @@ struct RegistryLocator {
             )
         }
         let own = try namedByBrokers(sendsCredentials: true).map {
-            try endpoint($0, lendsLogin: false).url
+            try endpoint($0, usesClusterLogin: false).url
         }
         return try texts.map { text in
-            let url = try endpoint(text, lendsLogin: false).url
+            let url = try endpoint(text, usesClusterLogin: false).url
             let isOwn = own.contains {
                 $0.port == url.port && ($0.host == url.host || $0.isLoopback && url.isLoopback)
             }
-            var found = RegistryEndpoint(try endpoint(text, lendsLogin: lendsLogin && isOwn))
-            if isOwn, let (token, identity) = application {
-                found.lend(token: token, identity: identity, isExplicit: HTTPURL(text) != nil)
-            }
+            let isClusterLogin = usesClusterLogin && isOwn
+            var found = RegistryEndpoint(
+                try endpoint(text, usesClusterLogin: isClusterLogin),
+                isClusterLogin: isClusterLogin
+            )
+            if isOwn { found.use(credentials, isExplicit: HTTPURL(text) != nil) }
             return found
         }
     }
 
-    /// The token and the certificate that the brokers get; `nil` without either.
-    private func applicationLogin() throws -> ((any TokenSource)?, MemoryFile?)? {
-        // Settings that the brokers cannot be asked with must not fail a request to another registry.
-        var token: (any TokenSource)?
-        if case .oauthBearer(let source) = try? options.login() { token = source }
-        let identity = (try? options.usesTLS()) == true ? try? options.tls().identityFile() : nil
-        return token == nil && identity == nil ? nil : (token, identity)
+    /// Settings that the brokers cannot be asked with must not fail a request to another registry.
+    private func brokerCredentials(hasOwnLogin: Bool) -> RegistryEndpoint.BrokerCredentials {
+        var found = RegistryEndpoint.BrokerCredentials()
+        if !hasOwnLogin, case .oauthBearer(let source) = try? options.login() {
+            found.token = source
+        }
+        guard (try? options.usesTLS()) == true, let tls = try? options.tls() else { return found }
+        // Any token may count only with the certificate; a password never needs it.
+        if options[.registryUser] == nil { found.identity = try? tls.identityFile() }
+        if options[.commandConfig] != nil { found.authorities = try? tls.authorityFile() }
+        return found
     }
 
-    private func endpoint(_ text: String, lendsLogin: Bool) throws(CommandError) -> AdminEndpoint {
+    private func endpoint(
+        _ text: String,
+        usesClusterLogin: Bool
+    ) throws(CommandError) -> AdminEndpoint {
         // The user comes first, since the admin token only reads schemas.
-        var lent = AdminEndpoint.Login.cluster
-        if lendsLogin, options[.saslUser] != nil, try options.secret(.saslPassword) != nil {
-            lent = AdminEndpoint.Login(
+        var login = AdminEndpoint.Login.cluster
+        if usesClusterLogin, options[.saslUser] != nil, try options.secret(.saslPassword) != nil {
+            login = AdminEndpoint.Login(
                 token: .registryToken,
                 user: .saslUser,
                 password: .saslPassword
@@ -81,13 +107,15 @@ struct RegistryLocator {
         let service = AdminEndpoint.Service(
             name: "the registry",
             address: .registry,
-            login: lendsLogin ? lent : .registry
+            login: usesClusterLogin ? login : .registry
         )
         return try AdminEndpoint(text, options, of: service)
     }
 
-    private func survey() async throws {
-        let (target, settings) = (context.target, try options.clientSettings())
+    private func survey(timeout: Int64? = nil) async throws {
+        let target = context.target
+        var settings = try options.clientSettings()
+        if let timeout { settings.connectTimeout = timeout }
         let given = try options.brokers()
         if target.adminPorts.isEmpty {
             let failures = try await target.survey(given, settings, on: context.loop)

@@ -110,7 +110,13 @@ enum SchemaRegister: Command {
         if version == nil {
             // Older registries respond with the id alone. The schema is registered whatever this says.
             let body = JSONValue.object(schema.members)
-            let found = try? await registry.send(.post, path, query: query, body: body)
+            let found = try? await registry.send(
+                .post,
+                path,
+                query: query,
+                body: body,
+                onlyReads: true
+            )
             version = found?["version"]?.int32Value
         }
         let earlier = ((try? await registry.liveVersions(of: subject)) ?? [])
@@ -154,7 +160,8 @@ enum SchemaCheck: Command {
             .post,
             ["compatibility", "subjects", subject, "versions"] + version,
             query: SchemaFile.query(arguments).merging(["verbose": "true"]) { $1 },
-            body: .object(schema.members)
+            body: .object(schema.members),
+            onlyReads: true
         )
         let isCompatible = try RegistryClient.required(
             verdict["is_compatible"]?.boolValue,
