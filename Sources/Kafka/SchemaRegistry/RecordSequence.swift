@@ -6,7 +6,7 @@
 struct RecordSequence {
     enum Verdict {
         case counts
-        /// Its writer never acknowledged it.
+        /// Its writer never acknowledged it, but release 0.3.0 served it.
         case lost
         /// It lost to a record that is gone or has no `seq`, or a copy has moved it to a later offset.
         case unknown

@@ -201,7 +201,18 @@ extension RegistrySettings {
         guard !Self.isContext(scope), !Self.isContext(target) else {
             throw RegistryError(.invalidSubject, "An alias leads from a subject to a subject.")
         }
-        try RegistryRequest("GET", ["subjects", target, "versions"]).checkRoute()
-        try access.require(.describe, subject: target)
+        try access.require(.describe, subject: RegistryRoute.subject(target))
+        guard let scope, state.aliases[scope] != target else { return }
+        guard
+            state.versions(of: scope, withDeleted: true).allSatisfy({
+                state.referrers[$0.place] == nil
+            })
+        else {
+            throw RegistryError(
+                .referenced,
+                "Schemas refer to '\(scope)', and clients would follow the alias to other schemas; "
+                    + "delete those that refer to it permanently first."
+            )
+        }
     }
 }

@@ -1,4 +1,5 @@
 import JSONParsing
+import Security
 
 /// Decides which subject a request goes to, and which contexts exist.
 struct RegistryContexts {
@@ -94,17 +95,38 @@ struct RegistryContexts {
             if case .schema? = RegistryKey($0.key) { $0.value != nil } else { false }
         }
         guard addsSchema, !state.exists(.context(context)) else { return decision }
-        guard state.subjectCounts[context] != nil || state.contexts.count < Self.maxContexts else {
-            throw RegistryError(
-                .notPermitted,
-                "The registry has at most \(Self.maxContexts) contexts; delete one."
-            )
-        }
+        if state.subjectCounts[context] == nil { try admitNew(context, for: subject) }
         var opening = decision
         let members: Members = [
             ("tenant", .string(RegistryKey.tenant)), ("context", .string(context)),
         ]
         opening.records.insert(RegistryRecord(.context(context), members), at: 0)
         return opening
+    }
+
+    /// A new context has neither the mode nor the levels of the default one, and consumers find its
+    /// ids. So it must not be a producer's way around those.
+    private func admitNew(_ context: String, for subject: String) throws(RegistryError) {
+        let scope = QualifiedSubject(context: context, name: "").text
+        if state.configs[scope] == nil, state.modes[scope] == nil {
+            do {
+                try access.require(.alterConfigs, subject: nil)
+            } catch {
+                throw .forbidden(
+                    RegistryPermission(.alterConfigs, subject: nil),
+                    "A new context needs an ACL that allows \(AclOperation.alterConfigs) on the cluster, "
+                        + "unless '\(scope)' has a config or a mode."
+                )
+            }
+        }
+        if RegistrySettings.lineage(of: subject).allSatisfy({ state.modes[$0] == nil }) {
+            try settings.requireWritable(nil)
+        }
+        guard state.contexts.count < Self.maxContexts else {
+            throw RegistryError(
+                .notPermitted,
+                "The registry has at most \(Self.maxContexts) contexts; delete one."
+            )
+        }
     }
 }

@@ -184,7 +184,8 @@ package final class RegistryCore {
             settings: settings,
             index: index,
             access: access,
-            skip: IDSkip(after: losses, in: state)
+            skip: IDSkip(after: losses, in: state),
+            adding: adding
         )
         let response: ExactJSON
         switch route {
@@ -205,8 +206,8 @@ package final class RegistryCore {
         case .config(let subject): response = try settings.config(of: subject)
         case .mode(let subject): response = try settings.mode(of: subject)
         case .register(let subject):
-            return try adding(queries.formatted(registration.register(in: subject)))
-        case .tag(let place): return try adding(registration.changeTags(of: place))
+            return try queries.formatted(registration.register(in: subject))
+        case .tag(let place): return try registration.changeTags(of: place)
         case .setConfig(let subject): return try adding(settings.setConfig(of: subject))
         case .setMode(let subject): return try adding(settings.setMode(of: subject))
         case .deleteContext(let context): return try contexts.delete(context)

@@ -50,12 +50,12 @@ extension RegistrySettings {
             )
         }
         guard let mode = RegistryMode(rawValue: given?.stringValue?.uppercased() ?? ""),
-            mode != .forward || scope == Self.allContexts
+            mode != .forward || scope == Self.globalScope
         else {
             throw RegistryError(
                 .invalidMode,
                 "Invalid mode; use READWRITE, READONLY, READONLY_OVERRIDE or IMPORT, or FORWARD for "
-                    + "\(Self.allContexts)."
+                    + "\(Self.globalScope)."
             )
         }
         try requireOwnLog()

@@ -6,6 +6,7 @@ struct RegistryProblems {
         case malformed(offset: Int64)
         /// See ``RecordSequence/Verdict/unknown``.
         case misplaced(offset: Int64)
+        case lost(offset: Int64)
         case association
 
         fileprivate var text: String {
@@ -13,6 +14,9 @@ struct RegistryProblems {
             case .malformed(let offset): "the record at offset \(offset) is malformed"
             case .misplaced(let offset):
                 "the record at offset \(offset) is ignored, since its seq is another offset"
+            case .lost(let offset):
+                "the record at offset \(offset) is ignored, since it lost a race in Redpanda's "
+                    + "registry; import it if release 0.3.0 gave its id to a client"
             case .association: "its association with a topic is not served"
             }
         }
@@ -30,8 +34,10 @@ struct RegistryProblems {
     private var flawed: [SubjectVersion: String] = [:]
     private var flawedConfigs: [String?: String] = [:]
 
+    mutating func countSkipped() { skippedCount += 1 }
+
     mutating func skip(_ bytes: [UInt8], _ key: RegistryKey, id: Int32?, _ reason: Reason) {
-        skippedCount += 1
+        countSkipped()
         guard keys.count < Self.maxSkipped else { return }
         let (spelling, key) = (Self.spelling(bytes), bytes.count > Self.maxKeyBytes ? .other : key)
         forget(spelling)
@@ -78,10 +84,28 @@ struct RegistryProblems {
         for place in state.conflicts.flatMap({ state.holders[$0] ?? [] }) {
             versions[place] = "the log gives its id more than one schema"
         }
+        for (alias, target) in state.aliases {
+            for version in (state.subjects[alias] ?? [:]).values {
+                guard let referrers = state.referrers[version.place] else { continue }
+                let followed = state[
+                    SubjectVersion(subject: target, version: version.place.version)
+                ]
+                if let followed, state.areSame(followed, version) { continue }
+                for place in referrers {
+                    versions[place] =
+                        "it refers to an alias, which clients follow to another schema or to none"
+                }
+            }
+        }
+        let ignored = state.ignored.all.map {
+            let reason: Reason =
+                $0.isLost ? .lost(offset: $0.offset) : .misplaced(offset: $0.offset)
+            return "\(Self.name($0.version.place, id: $0.version.id)): \(reason.text)"
+        }
         let named = versions.keys.sorted().prefix(Self.maxNamed).map {
             "\(Self.name($0, id: state[$0]?.id)): \(Self.printable(versions[$0] ?? "", 400))"
         }
-        let records = (skipped.values.flatMap(\.values) + flawedConfigs.values).sorted()
+        let records = (skipped.values.flatMap(\.values) + flawedConfigs.values + ignored).sorted()
         return (versions.count + records.count, Array((named + records).prefix(Self.maxNamed)))
     }
 

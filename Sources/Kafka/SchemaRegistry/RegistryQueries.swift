@@ -1,5 +1,6 @@
 import JSONParsing
 import Schemas
+import Security
 
 /// Answers the requests that read one schema.
 struct RegistryQueries {
@@ -149,12 +150,18 @@ struct RegistryQueries {
                     request.context == version.place.context
                         || (try? lookup.subject(named: written)) == target.subject
                 }
-                let isKept =
-                    QualifiedSubject.namesContext(written) || written == target.subject
+                // Such a client puts a name without a context into that of its URL.
+                let isElsewhere = request.context.map { $0 != version.place.context } ?? false
+                let isPlain =
+                    written == target.subject
                     || request.query["referenceFormat"] != "qualified" && isClear
+                let isKept = QualifiedSubject.namesContext(written) || isPlain && !isElsewhere
                 return .object([
                     ("name", .string(reference.name)),
-                    ("subject", .string(isKept ? written : target.subject)),
+                    (
+                        "subject",
+                        .string(isKept ? written : QualifiedSubject(target.subject).fullText)
+                    ),
                     ("version", .integer(target.version)),
                 ])
             }
@@ -165,8 +172,19 @@ struct RegistryQueries {
         guard let format = request.format,
             content.type == (format == .resolved ? SchemaType.avro : .protobuf).rawValue
         else { return content.text }
+        if format == .resolved { try authorizeReferences(of: content) }
         return try index.derive(format.rawValue, from: content, in: state) {
             try $0.text(as: format)
+        }
+    }
+
+    /// Direct and indirect ones.
+    private func authorizeReferences(of content: SchemaContent) throws(RegistryError) {
+        var (left, seen) = (content.references, Set<SubjectVersion>())
+        while let target = left.popLast()?.target {
+            guard seen.insert(target).inserted else { continue }
+            try access.require(.describe, subject: target.subject)
+            left += state[target]?.content.references ?? []
         }
     }
 

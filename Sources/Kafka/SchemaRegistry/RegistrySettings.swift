@@ -3,9 +3,9 @@ import Schemas
 
 /// The configs and modes of a registry, as one request sees them.
 ///
-/// A scope is a subject, a context (`:.name:`, or `nil` for the default one), or ``allContexts``.
+/// A scope is a subject, a context (`:.name:`, or `nil` for the default one), or ``globalScope``.
 struct RegistrySettings {
-    static let allContexts = ":.__GLOBAL:"
+    static let globalScope = ":.__GLOBAL:"
 
     let state: RegistryState
     let request: RegistryRequest
@@ -42,11 +42,11 @@ struct RegistrySettings {
     /// The scopes whose settings may apply to `scope`, nearest first.
     static func lineage(of scope: String?) -> [String?] {
         let subject = QualifiedSubject(scope ?? "")
-        return [scope, subject.isInDefaultContext ? nil : ":\(subject.context):", allContexts]
+        return [scope, subject.isInDefaultContext ? nil : ":\(subject.context):", globalScope]
     }
 
     static func isContext(_ scope: String?) -> Bool { QualifiedSubject(scope ?? "").name.isEmpty }
 
     /// Whether `scope` has a config and a mode even if none was set.
-    static func hasDefaults(_ scope: String?) -> Bool { scope == nil || scope == allContexts }
+    static func hasDefaults(_ scope: String?) -> Bool { scope == nil || scope == globalScope }
 }

@@ -25,6 +25,7 @@ struct RegistryState {
     private(set) var conflicts: Set<ContextID> = []
     /// What a version held under the same id until a record gave it another schema.
     private(set) var displaced: [SubjectVersion: StoredVersion] = [:]
+    private(set) var ignored = IgnoredVersions()
     /// Counts the records that were applied.
     private(set) var revision = 0
     /// Versions that have changed, until the index takes them.
@@ -33,11 +34,13 @@ struct RegistryState {
     private var versionBytes = 0
     /// The spellings of a key that have a record, where not only ours does.
     private var spellings: [RegistryKey: Set<[UInt8]>] = [:]
+    /// Those that have only records which lost a race: nobody has deleted them, so no repair may.
+    private var lostKeys: Set<RegistryKey> = []
 
     var byteCount: Int {
         let entries = configs.count + modes.count + spellings.count + declaredContexts.count
         return displaced.values.reduce(versionBytes + 1_024 * entries) { $0 + $1.byteCount }
-            + 256 * highestIDs.contextCount
+            + 256 * highestIDs.contextCount + ignored.byteCount
     }
 
     /// In order, which begins with the default context.
@@ -80,20 +83,56 @@ struct RegistryState {
         // Also of a record that is skipped: its id may be in some topic's records.
         if case .schema(let place) = key { highestIDs.note(id ?? 0, in: place.context) }
         let expected = json["seq"]?.integerValue
-        switch sequence.verdict(on: expected, at: offset) {
-        case .counts: break
-        case .lost:
-            // It is deleted with its key, since it looks valid once compaction removes the winner.
-            if key.hasState { noteSpelling(record.key, of: key) }
-            return
-        case .unknown:
-            return problems.skip(record.key, key, id: id, .misplaced(offset: offset))
+        let verdict = sequence.verdict(on: expected, at: offset)
+        guard verdict == .counts else {
+            return ignore(record, key, value, at: offset, isLost: verdict == .lost)
         }
         if case .association = key { return problems.skip(record.key, key, id: nil, .association) }
         guard let value, value.members != nil,
             apply(key, value, of: record, sequence: expected, timestamp: timestamp)
         else { return problems.skip(record.key, key, id: id, .malformed(offset: offset)) }
         problems.forget(key)
+        lostKeys.remove(key)
+    }
+
+    private mutating func ignore(
+        _ record: RegistryRecord,
+        _ key: RegistryKey,
+        _ value: ExactJSON?,
+        at offset: Int64,
+        isLost: Bool
+    ) {
+        if isLost, key.hasState {
+            // It is deleted with its key, since it looks valid once compaction removes the winner.
+            noteSpelling(record.key, of: key)
+            if !exists(key) { lostKeys.insert(key) }
+        }
+        guard case .schema(let place) = key, let value,
+            let version = StoredVersion(place, value, recordBytes: record.value?.count ?? 0)
+        else {
+            if isLost { return }
+            let id = value?["id"]?.int32Value
+            return problems.skip(record.key, key, id: id, .misplaced(offset: offset))
+        }
+        if !isLost { problems.countSkipped() }
+        // Most races are between two registrations of one schema.
+        if let winner = self[place], winner.id == version.id, areSame(winner, version), isLost {
+            return
+        }
+        ignored.insert(.init(version: version, key: record.key, offset: offset, isLost: isLost))
+    }
+
+    /// An import restores an ignored version, and Redpanda's next attempt replaces it.
+    private mutating func forgetIgnored(replacedBy version: StoredVersion) {
+        let offsets = ignored[version.place.subject].filter {
+            let old = $0.version
+            guard version.sequence != nil else {
+                return old.id == version.id && areSame(old, version)
+            }
+            return old.place == version.place || old.content.text == version.content.text
+        }.map(\.offset)
+        guard !offsets.isEmpty else { return }
+        ignored.remove(from: version.place.subject) { offsets.contains($0.offset) }
     }
 
     /// False if the value is malformed.
@@ -111,6 +150,7 @@ struct RegistryState {
             (version.sequence, version.timestamp) = (sequence, timestamp)
             noteSpelling(record.key, of: key)
             insert(version)
+            forgetIgnored(replacedBy: version)
         case .config(let subject):
             noteSpelling(record.key, of: key)
             setConfig(value, of: subject)
@@ -184,8 +224,13 @@ struct RegistryState {
         noteSpelling(bytes, of: key)
         spellings[key]?.remove(bytes)
         if spellings[key]?.isEmpty == true { spellings[key] = nil }
+        lostKeys.remove(key)
         switch key {
-        case .schema(let place): remove(place)
+        case .schema(let place):
+            remove(place)
+            ignored.remove(from: place.subject) {
+                $0.key == bytes || $0.isLost && $0.version.place == place
+            }
         case .config(let subject): setConfig(nil, of: subject)
         case .context(let name): declaredContexts.remove(name)
         case .mode(let subject): modes[subject] = nil
@@ -212,7 +257,7 @@ struct RegistryState {
         subjects[place.subject, default: [:]][place.version] = version
         let index = holders[version.contextID]?.lastIndex { $0 < place }.map { $0 + 1 } ?? 0
         holders[version.contextID, default: []].insert(place, at: index)
-        ids[version.guid, default: []].append(version.contextID)
+        for guid in version.guids { ids[guid, default: []].append(version.contextID) }
         for reference in version.content.references {
             referrers[reference.target, default: []].insert(place)
         }
@@ -230,16 +275,21 @@ struct RegistryState {
         }
         displaced[place] = nil
         problems.forgetVersion(place)
-        guard let holder = holders[old.contextID]?.firstIndex(of: place),
-            let index = ids[old.guid]?.lastIndex(of: old.contextID)
-        else { preconditionFailure("\(place) is not indexed by id \(old.id) and GUID \(old.guid)") }
+        guard let holder = holders[old.contextID]?.firstIndex(of: place) else {
+            preconditionFailure("\(place) is not indexed by id \(old.id)")
+        }
         holders[old.contextID]?.remove(at: holder)
         if holders[old.contextID]?.isEmpty == true { holders[old.contextID] = nil }
         if conflicts.contains(old.contextID), agree(holders[old.contextID] ?? []) {
             conflicts.remove(old.contextID)
         }
-        ids[old.guid]?.remove(at: index)
-        if ids[old.guid]?.isEmpty == true { ids[old.guid] = nil }
+        for guid in old.guids {
+            guard let index = ids[guid]?.lastIndex(of: old.contextID) else {
+                preconditionFailure("\(place) is not indexed by GUID \(guid)")
+            }
+            ids[guid]?.remove(at: index)
+            if ids[guid]?.isEmpty == true { ids[guid] = nil }
+        }
         for reference in old.content.references {
             referrers[reference.target]?.remove(place)
             if referrers[reference.target]?.isEmpty == true { referrers[reference.target] = nil }
@@ -264,8 +314,10 @@ struct RegistryState {
 
     /// What another registry's deletions have left to do.
     var repairs: [RegistryRecord] {
-        let left = spellings.keys.filter { !exists($0) }.flatMap(tombstones)
-            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        let left = spellings.keys.filter { !exists($0) && !lostKeys.contains($0) }.flatMap(
+            tombstones
+        )
+        .sorted { $0.key.lexicographicallyPrecedes($1.key) }
         let atRisk = highestIDs.unrecorded.filter { holders[$0] == nil }.sorted()
         // The ids come first: the tombstones may remove the last record that has one.
         return Array((atRisk.map { highestIDs.record(of: $0.context) } + left).prefix(1_000))

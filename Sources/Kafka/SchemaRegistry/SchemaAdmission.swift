@@ -36,6 +36,8 @@ package struct SchemaAdmission: Sendable, Hashable {
 }
 
 extension StoredVersion {
+    fileprivate var identifiers: [SchemaIdentifier] { [.id(id)] + guids.map { .guid($0) } }
+
     func admissions(recordName: String?) -> [SchemaAdmission] {
         guard !isDeleted else { return [] }
         let subject = QualifiedSubject(place.subject)
@@ -48,7 +50,7 @@ extension StoredVersion {
         ]
         return topics.flatMap { kind, topic -> [SchemaAdmission] in
             guard let topic else { return [] }
-            return [.id(id), .guid(guid)].map {
+            return identifiers.map {
                 SchemaAdmission(kind, topic: topic, context: subject.context, $0)
             }
         }
@@ -67,8 +69,9 @@ struct AliasAdmissions {
         var current: Set<SchemaAdmission> = []
         for target in Set(state.aliases.values) {
             for version in (state.subjects[target] ?? [:]).values where !version.isDeleted {
-                current.insert(SchemaAdmission(.aliasTarget, topic: target, .id(version.id)))
-                current.insert(SchemaAdmission(.aliasTarget, topic: target, .guid(version.guid)))
+                for identifier in version.identifiers {
+                    current.insert(SchemaAdmission(.aliasTarget, topic: target, identifier))
+                }
             }
         }
         defer { published = current }

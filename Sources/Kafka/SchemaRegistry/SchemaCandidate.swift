@@ -43,7 +43,6 @@ struct SchemaCandidate {
     /// With `needsConfig` it must have the metadata and rules that the config adds.
     func match(
         needsConfig: Bool = false,
-        takesFormerForms: Bool,
         where isWanted: (StoredVersion) -> Bool
     ) throws(RegistryError) -> StoredVersion? {
         let sent = content.annotations
@@ -66,8 +65,14 @@ struct SchemaCandidate {
             return best(of: wanted.filter { !$0.isDeleted }) ?? best(of: wanted)
         }
         if let found = best(among: try equalVersions(of: subject)) { return found }
-        if takesFormerForms, let found = best(among: try versionsInFormerForms()) { return found }
+        if let found = best(among: try versionsInFormerForms()) { return found }
         return best(among: try versionsWithReferences())
+    }
+
+    /// Whether a version that ``match(needsConfig:where:)`` found has the schema in a former form.
+    func isFormerForm(_ version: StoredVersion) throws(RegistryError) -> Bool {
+        guard content.type == SchemaType.protobuf.rawValue else { return false }
+        return try !equalVersions(of: subject).contains { $0.place == version.place }
     }
 
     /// Those that have a Protobuf schema as release 0.3.0 or Confluent's registry printed it.
@@ -172,6 +177,13 @@ struct SchemaCandidate {
     /// Refuses what only a schema that the subject already has may contain.
     func validate() throws(RegistryError) {
         guard try equalVersions(of: subject).isEmpty else { return }
+        for reference in content.references where state.aliases[reference.target.subject] != nil {
+            throw RegistryError(
+                .invalidSchema,
+                "Invalid schema: the reference '\(reference.name.excerpt)' names an alias, which "
+                    + "clients would follow to another schema; refer to the alias's target."
+            )
+        }
         let (isNew, checksNames) = (config.validatesNewSchemas, config.validatesFields)
         guard isNew || checksNames else { return }
         try index.derive("validate \(isNew) \(checksNames)", from: content, in: state) { schema in

@@ -94,14 +94,25 @@ struct SchemaContent {
 
     /// Without `salt` it is Confluent's: the MD5 of the text, the references, the metadata and the rules.
     func guid(salt: [UInt8] = []) -> SchemaGUID {
+        let hashedMetadata: [UInt8] = metadata.map { [1] + SchemaMetadata.hashed($0) } ?? []
+        let hashedRules: [UInt8] = ruleSet.map { [1] + RuleSet.hashed($0) } ?? []
+        return guid(endingIn: hashedMetadata + hashedRules + salt)
+    }
+
+    /// That of release 0.3.0, which differs only if there are metadata or rules.
+    var formerGUID: SchemaGUID? {
+        guard metadata != nil || ruleSet != nil else { return nil }
+        let both = ExactJSON.array([metadata ?? .null, ruleSet ?? .null])
+        return guid(endingIn: Array(both.sorted.text.utf8))
+    }
+
+    private func guid(endingIn end: [UInt8]) -> SchemaGUID {
         var bytes = Array(text.utf8)
         for reference in references {
             bytes += Array(reference.name.utf8) + reference.subject.utf8
             bytes += SchemaIdentifier.id(reference.target.version).bytes.dropFirst()
         }
-        bytes += metadata.map { [1] + SchemaMetadata.hashed($0) } ?? []
-        bytes += ruleSet.map { [1] + RuleSet.hashed($0) } ?? []
-        let input = ByteSlice(bytes + salt)
+        let input = ByteSlice(bytes + end)
         let digest = HashFunction.md5(input) ?? HashFunction.sha256.hash(input)
         guard let guid = SchemaGUID(bytes: digest.prefix(16)) else {
             preconditionFailure("a digest of \(digest.count) bytes")

@@ -41,6 +41,16 @@ struct SchemaDraft {
         case nil where !tagChanges.isEmpty: version = .latest
         default: break
         }
+        // A misspelled 'schema' must not get the id of the latest version.
+        if isStoredText, content.metadata == nil, content.ruleSet == nil, tagChanges.isEmpty,
+            version == .any
+        {
+            throw RegistryError(
+                .invalidSchema,
+                "Invalid schema: the body needs 'schema', or else 'metadata', 'ruleSet', 'version' "
+                    + "or tags for that of the latest version."
+            )
+        }
         guard let propagates = (json.given("propagateSchemaTags") ?? .bool(false)).boolValue else {
             throw RegistryError(.invalidSchema, "'propagateSchemaTags' must be true or false.")
         }
@@ -102,7 +112,8 @@ struct SchemaDraft {
 
     /// Whether `stored` may be the answer.
     func accepts(_ stored: StoredVersion, latest: StoredVersion?) -> Bool {
-        guard !stored.isDeleted, id ?? stored.id == stored.id, guid ?? stored.guid == stored.guid
+        guard !stored.isDeleted, id ?? stored.id == stored.id,
+            stored.guids.contains(guid ?? stored.guid)
         else { return false }
         return switch version {
         case .any: true

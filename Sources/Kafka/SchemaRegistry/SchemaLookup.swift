@@ -38,7 +38,8 @@ struct SchemaLookup {
         case .id(let id): return try find(id, subject: subject ?? "")
         case .guid(let guid):
             let ids = Set(state.ids[guid] ?? []).sorted()
-            let places = ids.flatMap { state.holders[$0] ?? [] }.filter { state[$0]?.guid == guid }
+            let places = ids.flatMap { state.holders[$0] ?? [] }
+                .filter { state[$0]?.guids.contains(guid) == true }
             guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema not found") }
             let version = try visible(among: places)
             // A GUID is made from the text, so it says which of an id's schemas it means.
@@ -59,9 +60,14 @@ struct SchemaLookup {
         }
         let asked = QualifiedSubject(written)
         let subject = QualifiedSubject(state.aliases[asked.text] ?? asked.text)
-        var places = holders(in: subject.context).filter { $0.subject == subject.text }
-        let isFinal = subject.name.isEmpty || !places.isEmpty
-        if !isFinal, subject.isInDefaultContext, !QualifiedSubject.namesContext(written) {
+        // Records from before an alias have the ids of the subject's own versions.
+        var places = (subject == asked ? [asked] : [subject, asked]).flatMap { name in
+            holders(in: name.context).filter { $0.subject == name.text }
+        }
+        let isFound = subject.name.isEmpty || !places.isEmpty
+        // An alias may have changed since.
+        let isFinal = isFound && subject == asked
+        if !isFound, subject.isInDefaultContext, !QualifiedSubject.namesContext(written) {
             // Deserializers that know no context send the topic's subject.
             places = inOtherContexts(subject.name).flatMap { name in
                 holders(in: QualifiedSubject(name).context).filter { $0.subject == name }
@@ -71,6 +77,12 @@ struct SchemaLookup {
             places = holders(in: subject.context)
         }
         guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema \(id) not found") }
+        if !isFound, let other = state[places[0]],
+            let own = state.ignored[asked.text].first(where: { $0.version.id == id }),
+            !state.areSame(own.version, other)
+        {
+            throw Self.ambiguous("\(id)", "this subject's is in the ignored record \(own.offset)")
+        }
         let isOneID = places.allSatisfy { $0.context == places[0].context }
         let isClear =
             isOneID && !state.conflicts.contains(ContextID(context: places[0].context, id: id))
@@ -80,7 +92,11 @@ struct SchemaLookup {
             guard isOneID, numbered.count == places.count,
                 let last = numbered.max(by: { $0.0 < $1.0 })
             else {
-                throw Self.ambiguous("\(id)", "name the subject and its context in 'subject'")
+                let remedy =
+                    subject == asked
+                    ? "name the subject and its context in 'subject'"
+                    : "the subject and its alias's target differ, so name only a context in 'subject'"
+                throw Self.ambiguous("\(id)", remedy)
             }
             places = [last.1]
         }
@@ -100,9 +116,11 @@ struct SchemaLookup {
     /// The API prefers the default context, as Confluent's clients expect. This refuses to choose
     /// among those in which the topic's subject has the id, or if it has it in none, among all.
     func requireOneContext(of id: Int32, subject: String) throws(RegistryError) {
-        guard !QualifiedSubject.namesContext(subject), state.aliases[subject] == nil else { return }
+        guard !QualifiedSubject.namesContext(subject) else { return }
         let all = state.contexts.flatMap { state.holders[ContextID(context: $0, id: id)] ?? [] }
-        let own = all.filter { QualifiedSubject($0.subject).name == subject }
+        let own = all.filter {
+            QualifiedSubject($0.subject).name == subject || $0.subject == state.aliases[subject]
+        }
         let possible = own.isEmpty ? all : own
         let contexts = Set(possible.map(\.context)).count
         guard contexts > 1, !state.agree(possible) else { return }
@@ -146,7 +164,7 @@ extension RegistryState {
     func areSame(_ a: StoredVersion, _ b: StoredVersion) -> Bool { areSame(a.content, b.content) }
 
     /// Whether they decode alike, as far as that shows without parsing them as schemas.
-    private func areSame(_ a: SchemaContent, _ b: SchemaContent) -> Bool {
+    func areSame(_ a: SchemaContent, _ b: SchemaContent) -> Bool {
         var (pending, compared) = ([(a, b)], Set<[SubjectVersion]>())
         while let (a, b) = pending.popLast() {
             guard a.type == b.type, a.references.count == b.references.count,

@@ -10,6 +10,8 @@ struct SchemaRegistration {
     let index: SchemaIndex
     let access: RegistryAccess
     let skip: IDSkip
+    /// Applies the limits of the whole registry to a decision that adds a version.
+    let adding: (RegistryDecision) throws(RegistryError) -> RegistryDecision
 
     private var state: RegistryState { settings.state }
     private var request: RegistryRequest { settings.request }
@@ -32,7 +34,9 @@ struct SchemaRegistration {
             }
             // The subject is stored in another Unicode form.
             try access.require(.describe, subject: target.subject)
-            content.references[position].subject = target.subject
+            content.references[position].subject =
+                QualifiedSubject(subject).isInDefaultContext
+                ? target.subject : QualifiedSubject(target.subject).fullText
         }
         return content
     }
@@ -65,7 +69,7 @@ struct SchemaRegistration {
         let withDeleted = request.flag("deleted")
         _ = try state.find(SubjectVersion(subject: subject, version: -1), withDeleted: withDeleted)
         let candidate = try candidate(request.json(), in: subject)
-        let found = try candidate.match(takesFormerForms: true) { withDeleted || !$0.isDeleted }
+        let found = try candidate.match { withDeleted || !$0.isDeleted }
         guard let found else {
             throw RegistryError(.noSchema, "Schema not found")
         }
@@ -129,16 +133,48 @@ struct SchemaRegistration {
     ) throws(RegistryError) -> RegistryDecision {
         let content = try tagged(draft, after: previous)
         let candidate = try SchemaCandidate(content, in: subject, settings, index)
-        // Where it can, a registration replaces a former form by one that every client reads alike.
-        let takesFormerForms =
-            !settings.allowsLevel4 || (try? settings.requireWritable(subject)) == nil
-        let known = try candidate.match(
-            needsConfig: draft.id == nil,
-            takesFormerForms: takesFormerForms
-        ) {
-            draft.accepts($0, latest: candidate.versions.last)
+        let latest = candidate.versions.last
+        let known = try candidate.match(needsConfig: draft.id == nil) {
+            draft.accepts($0, latest: latest)
         }
-        if let known { return RegistryDecision(response: .object(known.members)) }
+        guard let known else { return try add(candidate, from: draft) }
+        // A former form is replaced by one that every client reads alike, unless that would make an
+        // older schema the latest.
+        if settings.allowsLevel4, known.place == latest?.place, try candidate.isFormerForm(known),
+            let replacement = try? add(candidate, from: draft)
+        {
+            return replacement
+        }
+        return RegistryDecision(response: .object(known.members))
+    }
+
+    /// Before feature level 4, a new version must be one that release 0.3.0 can parse.
+    private func parsableByAll(
+        _ candidate: SchemaCandidate,
+        isImport: Bool
+    ) throws(RegistryError) -> SchemaCandidate {
+        var content = candidate.content
+        guard !settings.allowsLevel4,
+            try index.derive("needs level 4", from: content, in: state, { $0.needsLevel4 })
+        else { return candidate }
+        let former = try index.derive("before level 4", from: content, in: state) {
+            $0.descriptorTextBeforeLevel4()
+        }
+        guard let former else {
+            try settings.requireLevel4(for: "A schema that release 0.3.0 cannot parse")
+            return candidate
+        }
+        // An import stores the descriptor itself.
+        guard !isImport else { return candidate }
+        content.text = former
+        return try SchemaCandidate(content, in: candidate.subject, settings, index)
+    }
+
+    private func add(
+        _ sent: SchemaCandidate,
+        from draft: SchemaDraft
+    ) throws(RegistryError) -> RegistryDecision {
+        let subject = sent.subject
         try settings.requireWritable(subject)
         guard (draft.id != nil) == settings.effectiveMode(of: subject).takesIDs else {
             let mode = draft.id == nil ? "read-write mode; an import needs an id" : "import mode"
@@ -152,11 +188,7 @@ struct SchemaRegistration {
                 "A subject has at most \(Self.maxVersions) versions; delete some permanently."
             )
         }
-        if !settings.allowsLevel4,
-            try index.derive("needs level 4", from: content, in: state, { $0.needsLevel4 })
-        {
-            try settings.requireLevel4(for: "A schema that release 0.3.0 cannot parse")
-        }
+        let candidate = try parsableByAll(sent, isImport: draft.id != nil)
         let number = if case .exactly(let number) = draft.version { number } else { last + 1 }
         let place = SubjectVersion(subject: subject, version: number)
         let added: StoredVersion
@@ -170,10 +202,12 @@ struct SchemaRegistration {
             precondition(state[place] == nil, "\(place) exists, though the last version is \(last)")
             (added, skipped) = try evolved(candidate, from: draft, at: place)
         }
-        return RegistryDecision(
-            response: .object(added.members),
-            records: [added.record] + skipped,
-            subject: subject
+        return try adding(
+            RegistryDecision(
+                response: .object(added.members),
+                records: [added.record] + skipped,
+                subject: subject
+            )
         )
     }
 
@@ -250,7 +284,20 @@ struct SchemaRegistration {
             )
         }
         let content = candidate.content
-        guard state.holders[ContextID(context: place.context, id: id)] != nil else {
+        let contextID = ContextID(context: place.context, id: id)
+        guard state.holders[contextID] != nil else {
+            let ignored = state.ignored.all.filter {
+                $0.version.id == id && $0.version.contextID == contextID
+            }
+            if let first = ignored.map(\.offset).min(),
+                !ignored.contains(where: { state.areSame($0.version.content, content) })
+            {
+                throw RegistryError(
+                    .notPermitted,
+                    "The ignored record at offset \(first) of _schemas gives the id \(id) another "
+                        + "schema, which records may use; import that schema, or choose another id."
+                )
+            }
             guard let guid else { return newVersion(place, id: id, content) }
             let version = StoredVersion(place, id: id, guid: guid, content)
             guard holders(of: guid).allSatisfy({ isSame($0, version) }) else {
@@ -270,7 +317,7 @@ struct SchemaRegistration {
                 "Overwrite new schema with id \(id) is not permitted."
             )
         }
-        guard guid ?? same.guid == same.guid else {
+        guard same.guids.contains(guid ?? same.guid) else {
             throw RegistryError(
                 .notPermitted,
                 "The id \(id) has the GUID \(same.guid); import without 'guid'."
@@ -304,7 +351,7 @@ struct SchemaRegistration {
     /// One version for each id that has the GUID.
     private func holders(of guid: SchemaGUID) -> [StoredVersion] {
         Set(state.ids[guid] ?? []).compactMap { id in
-            state.holders[id]?.lazy.compactMap { state[$0] }.first { $0.guid == guid }
+            state.holders[id]?.lazy.compactMap { state[$0] }.first { $0.guids.contains(guid) }
         }
     }
 

@@ -7,6 +7,8 @@ struct StoredVersion {
     let place: SubjectVersion
     let id: Int32
     let guid: SchemaGUID
+    /// What Confluent's registry computes for a record that states no GUID, if `guid` is another.
+    private var confluentGUID: SchemaGUID?
     let content: SchemaContent
     var isDeleted = false
     /// Of its record, in milliseconds.
@@ -32,10 +34,13 @@ struct StoredVersion {
             return nil
         }
         let md5 = json["md5"]?.stringValue.flatMap { Base64.standard.decode(Array($0.utf8)) }
-        let guid =
+        let stated =
             json["guid"]?.stringValue.flatMap { SchemaGUID($0) }
-            ?? md5.flatMap { SchemaGUID(bytes: $0) } ?? content.guid()
-        self.init(place, id: id, guid: guid, content)
+            ?? md5.flatMap { SchemaGUID(bytes: $0) }
+        // Records may have either GUID in their header, and a node of 0.3.0 knows only its own.
+        let former = stated == nil ? content.formerGUID : nil
+        self.init(place, id: id, guid: stated ?? former ?? content.guid(), content)
+        if former != nil { confluentGUID = content.guid() }
         isDeleted = json["deleted"]?.boolValue ?? false
         others = (json.members ?? []).filter { !Self.memberNames.contains($0.name) }
         // Parsed JSON takes many times the space of its text.
@@ -44,6 +49,9 @@ struct StoredVersion {
     }
 
     var contextID: ContextID { ContextID(context: place.context, id: id) }
+
+    /// All that find it.
+    var guids: [SchemaGUID] { [guid] + (confluentGUID.map { [$0] } ?? []) }
 
     var members: Members {
         [
@@ -60,7 +68,9 @@ struct StoredVersion {
 
     var record: RegistryRecord {
         // Registries from before Protobuf and JSON Schema know no type.
-        let written = members.filter { $0.name != "schemaType" || content.type != "AVRO" }
+        var written = members.filter { $0.name != "schemaType" || content.type != "AVRO" }
+        // Stating one GUID would lose the other.
+        if confluentGUID != nil { written.removeAll { $0.name == "guid" } }
         return RegistryRecord(.schema(place), written + others + [("deleted", .bool(isDeleted))])
     }
 }

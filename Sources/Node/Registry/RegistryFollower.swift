@@ -10,7 +10,7 @@ import SchemaRegistry
 /// Callers that wait at the same time share one round of reads.
 actor RegistryFollower: LoopActor {
     /// For a leader, or for a read to make progress.
-    static let patience = Int64.seconds(10)
+    static let timeout = Int64.seconds(10)
     static let pause = Int64.milliseconds(20)
     /// After so long without a read, tombstones that it has not seen might soon be gone.
     private static let longestAbsence = SchemasTopic.tombstoneMilliseconds / 2
@@ -127,7 +127,7 @@ actor RegistryFollower: LoopActor {
     }
 
     private func read(confirms: Bool) async throws(RegistryError) {
-        var deadline = loop.clock.monotonicNanoseconds + Self.patience
+        var deadline = loop.clock.monotonicNanoseconds + Self.timeout
         // The end at the first response: writers that go on must not keep the round from ending.
         var target: Int64?
         while true {
@@ -146,7 +146,7 @@ actor RegistryFollower: LoopActor {
                 target = end
                 try await apply(response, after: start, through: end)
                 if position?.offset ?? end >= end { return }
-                if position != start { deadline = loop.clock.monotonicNanoseconds + Self.patience }
+                if position != start { deadline = loop.clock.monotonicNanoseconds + Self.timeout }
             case .mismatch:
                 try await startOver(in: groupID)
                 target = nil

@@ -289,7 +289,7 @@ package actor RegistryService: LoopActor {
         work.deadline = loop.clock.monotonicNanoseconds + Self.jobTimeout
         let first = try await decide(request, caller, work).decision
         guard !first.records.isEmpty else { return first.response }
-        work.deadline = loop.clock.monotonicNanoseconds + 2 * RegistryFollower.patience
+        work.deadline = loop.clock.monotonicNanoseconds + 2 * RegistryFollower.timeout
         return try await change(request, caller, work)
     }
 
@@ -354,8 +354,8 @@ package actor RegistryService: LoopActor {
             case .done, .doneBeforeOthers:
                 auditChange(decision, request, caller, "done")
                 monitor.changes.increment()
-                // Reads catch up by themselves, except for those of ids that this may have deleted.
-                if request.method == "DELETE" { _ = await follower.catchUp(confirms: false) }
+                // Reads catch up by themselves, except for ids that a deletion or an alias changes.
+                if request.method != "POST" { _ = await follower.catchUp(confirms: false) }
                 if response.status == .doneBeforeOthers {
                     await loop.sleep(nanoseconds: Self.yieldPause)
                 }

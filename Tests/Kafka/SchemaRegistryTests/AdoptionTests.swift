@@ -50,6 +50,33 @@ import Testing
         #expect(compacted.core.statistics.problems.count == 0)
     }
 
+    @Test func `a lost record that no attempt replaced is kept and named, and keeps its id`() {
+        let registry = TestRegistry([
+            Self.version("a", id: 1, Self.string, seq: 0),
+            Self.version("b", id: 2, Self.bytes, seq: 0),
+        ])
+        #expect(registry.core.repairs.allSatisfy { $0.value != nil })
+        #expect(registry.register("b", Self.bytes) == 3)
+        let named = registry.core.statistics.problems.named
+        #expect(named.map { $0.hasPrefix("subject 'b', version 1, id 2: ") } == [true])
+        registry.ask("PUT /mode?force=true", #"{"mode":"IMPORT"}"#)
+        #expect(registry.code("POST /subjects/c/versions", body(avro(), #""id":2"#)) == 42205)
+        #expect(registry.register("b", Self.bytes, #""id":2"#) == 2)
+        #expect(registry.served("/schemas/ids/2") == Self.bytes)
+        #expect(registry.core.statistics.problems.count == 0)
+    }
+
+    @Test func `the subject of a lost record does not get the winner's schema for its id`() {
+        let registry = TestRegistry([
+            Self.version("a", id: 1, Self.string, seq: 0),
+            Self.version("b", id: 1, Self.bytes, seq: 0),
+        ])
+        #expect(registry.served("/schemas/ids/1?subject=a") == Self.string)
+        #expect(registry.served("/schemas/ids/1?subject=b") == "42201")
+        registry.append([Self.version("b", id: 2, Self.bytes, seq: 2)])
+        #expect(registry.core.statistics.problems.count == 0)
+    }
+
     @Test func `a record that may have lost is named, and keeps its id`() {
         let registry = TestRegistry()
         registry.append(Self.version("a", id: 7, Self.string, seq: 3), at: 4)

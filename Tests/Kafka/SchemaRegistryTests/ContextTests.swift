@@ -159,14 +159,83 @@ extension TestRegistry {
         #expect(listed.arrayValue?.map { $0["aliases"]?.text } == [#"["oven-value"]"#])
     }
 
+    @Test func `an alias does not change what an id of the subject means`() throws {
+        registry.ask("PUT /config/prices-value", #"{"alias":":.plant:heat-value"}"#)
+        #expect(registry.served("/schemas/ids/1?subject=prices-value") == "42201")
+        #expect(throws: RegistryError.self) {
+            try registry.core.complete {
+                try registry.core.schema(.id(1), subject: "prices-value", registry.access)
+            }
+        }
+        // Another node may have changed the alias.
+        registry.ask("PUT /config/oven-value", #"{"alias":":.plant:heat-value"}"#)
+        #expect(try registry.decide("GET /schemas/ids/1?subject=oven-value").needsCurrentState)
+    }
+
+    private func referring(to subject: String, name: String = "R") -> String {
+        #""references":[{"name":"\#(name)","subject":"\#(subject)","version":1}]"#
+    }
+
+    private let user = #"{"type":"record","name":"U","fields":[{"name":"r","type":"R"}]}"#
+
+    @Test func `an alias does not change what a reference means`() {
+        let alias = #"{"alias":":.plant:heat-value"}"#
+        #expect(registry.register("top", user, referring(to: "prices-value")) == 2)
+        #expect(registry.code("PUT /config/prices-value", alias) == 42206)
+        registry.append([record(#"{"keytype":"CONFIG","subject":"prices-value","magic":0}"#, alias)]
+        )
+        #expect(registry.core.statistics.problems.named.first?.hasPrefix("subject 'top'") == true)
+        #expect(registry.register("top", user, referring(to: "prices-value")) == 2)
+        let other = body(user, referring(to: "prices-value"))
+        #expect(registry.code("POST /subjects/other/versions", other) == 42201)
+    }
+
+    @Test func `a reference names its context to a client of another`() throws {
+        let top = registry.ask(
+            "POST /subjects/top/versions",
+            body(user, referring(to: "prices-value"))
+        )
+        let guid = try #require(top["guid"]?.stringValue)
+        let subjects = ["", "/contexts/.", "/contexts/.plant"].map {
+            registry.ask("GET \($0)/schemas/guids/\(guid)")["references"]?.arrayValue?
+                .first?["subject"]?.stringValue
+        }
+        #expect(subjects == ["prices-value", "prices-value", ":.:prices-value"])
+    }
+
+    @Test func `a reference in another Unicode form keeps its context`() {
+        registry.register("\u{e9}", price)
+        #expect(registry.register(":.plant:u", user, referring(to: ":.:e\u{301}")) == 2)
+        let resolved = registry.compacted.served("/subjects/:.plant:u/versions/1?format=resolved")
+        #expect(resolved?.contains("cents") == true)
+    }
+
+    @Test func `writing out references needs their ACLs`() {
+        registry.register("middle", user, referring(to: "prices-value"))
+        registry.register("top", #"["null","U"]"#, referring(to: "middle", name: "U"))
+        registry.access = RegistryAccess { $0.name != "prices" }
+        #expect(registry.code("GET /subjects/top/versions/1") == nil)
+        #expect(registry.code("GET /subjects/top/versions/1?format=resolved") == 40301)
+    }
+
+    @Test func `a read-only registry gets no context that has no mode`() {
+        registry.ask("PUT /mode", #"{"mode":"READONLY"}"#)
+        #expect(registry.code("POST /subjects/:.new:a/versions", body(price)) == 42205)
+        #expect(registry.register(":.plant:a", price) == 2)
+        registry.ask("PUT /mode/:.new:", #"{"mode":"READWRITE"}"#)
+        #expect(registry.register(":.new:a", price) == 1)
+    }
+
     @Test func `neither a context nor an alias leads past a topic's ACLs`() {
         registry.ask("PUT /config/mine-value", #"{"alias":"prices-value"}"#)
+        registry.ask("PUT /mode/:.own:", #"{"mode":"READWRITE"}"#)
         registry.access = RegistryAccess { $0.type == .topic && $0.name == "mine" }
         for line in [
             "GET /subjects/:.plant:heat-value/versions", "GET /contexts/.plant/schemas/ids/1",
             "POST /subjects/:.mine:prices-value/versions", "GET /subjects/mine-value/versions/1",
             "DELETE /subjects/mine-value", "GET /schemas/ids/1?subject=mine-value",
             "DELETE /contexts/.mine", "DELETE /config/:.mine:", "DELETE /mode/:.__GLOBAL:",
+            "POST /subjects/:.new:mine-value/versions",
         ] {
             #expect(registry.code(line, body(price)) == 40301, "\(line)")
         }

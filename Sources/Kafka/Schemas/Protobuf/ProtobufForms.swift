@@ -34,6 +34,19 @@ extension Schema {
         return isSame ? nil : inline + ProtobufSchema.countsWrittenMessages
     }
 
+    /// What release 0.3.0 stored for a descriptor: a text without the options that it did not know.
+    ///
+    /// It is `nil` for a schema that was given as a text, or that the release refused.
+    package func descriptorTextBeforeLevel4(limits: SchemaLimits = .standard) -> String? {
+        guard let protobuf, protobuf.isFromDescriptor,
+            let former = try? protobuf.compiled(
+                with: CPROTOBUF_INLINE_MAPS_OLD_OPTIONS,
+                limits: limits
+            ), !former.isAdapted
+        else { return nil }
+        return former.text
+    }
+
     /// The other values of `canonicalForm` that release 0.3.0 or Confluent's registry gave this schema.
     package func formerCanonicalForms(limits: SchemaLimits = .standard) -> [String] {
         guard let protobuf, protobuf.hasMapBesideMessage || protobuf.needsLevel4 else { return [] }
