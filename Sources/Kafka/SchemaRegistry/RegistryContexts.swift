@@ -104,8 +104,9 @@ struct RegistryContexts {
         return opening
     }
 
-    /// A new context has neither the mode nor the levels of the default one, and consumers find its
-    /// ids. So it must not be a producer's way around those.
+    /// A new context must not be a producer's way around the default one's mode and levels.
+    ///
+    /// It inherits neither, and consumers find its ids.
     private func admitNew(_ context: String, for subject: String) throws(RegistryError) {
         let scope = QualifiedSubject(context: context, name: "").text
         if state.configs[scope] == nil, state.modes[scope] == nil {
