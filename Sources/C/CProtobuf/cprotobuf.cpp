@@ -16,9 +16,13 @@ void Errors::AddError(const std::string &file, const std::string &element, const
     std::string place = element == own_name ? "" : element;
     if (file != own_name && file != element) place += " of " + file;
     if (!first) first = Refusal{CPROTOBUF_INVALID, place, reason};
+    auto says = [&](const char *words) { return reason.find(words) != std::string::npos; };
+    if (!first_lasting && !says("JSON camel-case name") && !(has_relaxed_import && says("not a proto3 enum"))) {
+        first_lasting = Refusal{CPROTOBUF_INVALID, place, reason};
+    }
     lacks_type |= (location == TYPE || location == EXTENDEE || location == INPUT_TYPE ||
                    location == OUTPUT_TYPE) &&
-                  reason.find("not defined") != std::string::npos;
+                  says("not defined");
     auto *option = part ? pb::DynamicCastToGenerated<pb::UninterpretedOption>(part) : nullptr;
     if (!option) return;
     options.insert(option);
@@ -67,7 +71,7 @@ public:
             !defines(file, "google.protobuf", "FileOptions")) {
             import("google/protobuf/descriptor.proto");
         }
-        keep_undeclared_as_text(file, *pool);
+        unknown_option = keep_undeclared_as_text(file, *pool);
         return build(file);
     }
 
@@ -79,7 +83,8 @@ public:
     pb::FileDescriptorSet imports;
     // Confluent's registry needs an import only for the types of fields.
     std::set<std::string> missing_imports;
-    std::optional<Refusal> wrong_option;
+    std::optional<Refusal> wrong_option, proto3_error;
+    std::string unknown_option;
     bool has_relaxed = false;
 
 private:
@@ -93,6 +98,7 @@ private:
         bool is_relaxed = false;
         for (int attempt = 1;; attempt++) {
             Errors errors;
+            errors.has_relaxed_import = has_relaxed;
             // A failed check within the library throws, and leaves a pool that cannot be destroyed.
             pb::DescriptorPool *building = pool.release();
             const pb::FileDescriptor *built = building->BuildFileCollectingErrors(file, &errors);
@@ -111,6 +117,7 @@ private:
                 keep_as_text(file, errors.options);
             } else if (attempt < max_attempts && !errors.lacks_type && file.syntax() == "proto3") {
                 // For proto3 alone, the library refuses names such as `time_zone` beside `timezone`.
+                if (file.name() == own_name) proto3_error = errors.first_lasting;
                 relax(file);
                 has_relaxed = is_relaxed = true;
             } else {
@@ -210,6 +217,8 @@ void compile(const std::string &source, bool is_descriptor, const std::string &r
         move_last(descriptor, normalized.unwritten);
         parts[CPROTOBUF_WRITTEN_FIRST] = descriptor.SerializeAsString();
     }
+    parts[CPROTOBUF_UNKNOWN_OPTION] = linker.unknown_option;
+    if (auto &error = linker.proto3_error) parts[CPROTOBUF_PROTO3_ERROR] = error->place + ": " + error->reason;
     if (linker.wrong_option) {
         parts[CPROTOBUF_ERROR_PLACE] = linker.wrong_option->place;
         parts[CPROTOBUF_ERROR_REASON] = linker.wrong_option->reason;

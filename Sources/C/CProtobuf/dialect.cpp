@@ -236,7 +236,7 @@ Needs adapt(pb::FileDescriptorProto &file, Origin origin) {
     return needs;
 }
 
-void keep_undeclared_as_text(pb::FileDescriptorProto &file, const pb::DescriptorPool &pool) {
+std::string keep_undeclared_as_text(pb::FileDescriptorProto &file, const pb::DescriptorPool &pool) {
     std::set<const pb::FileDescriptor *> visible;
     std::function<void(const pb::FileDescriptor *)> see = [&](const pb::FileDescriptor *other) {
         if (!other || !visible.insert(other).second) return;
@@ -253,11 +253,17 @@ void keep_undeclared_as_text(pb::FileDescriptorProto &file, const pb::Descriptor
         const pb::FieldDescriptor *found = pool.FindExtensionByName(name);
         return own.count(name) || (found && visible.count(found->file()));
     };
+    std::string unknown;
     each_options(file, [&](const Options &set) {
         keep_as_text(set, [&](Option &option) {
-            if (is_wrapped(option)) return true;
             std::string name = option.name(0).name_part(), scope = set.scope;
-            if (!option.name(0).is_extension()) return !current_options(set.type).FindFieldByName(name);
+            bool is_custom = option.name(0).is_extension();
+            if (!is_custom && !current_options(set.type).FindFieldByName(name)) {
+                if (unknown.empty()) unknown = name;
+                return true;
+            }
+            if (is_wrapped(option)) return true;
+            if (!is_custom) return false;
             if (name[0] == '.') return !is_declared(name.substr(1));
             while (!is_declared(within(scope, name))) {
                 if (scope.empty()) return true;
@@ -268,6 +274,7 @@ void keep_undeclared_as_text(pb::FileDescriptorProto &file, const pb::Descriptor
             return false;
         });
     });
+    return unknown;
 }
 
 void keep_as_text(pb::FileDescriptorProto &file, const std::set<const pb::Message *> &options) {

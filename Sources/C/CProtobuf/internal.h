@@ -50,9 +50,13 @@ public:
     }
 
     std::optional<Refusal> first, first_wrong_option;
+    // Of those that later releases would report too.
+    std::optional<Refusal> first_lasting;
     // Of each definition, the first that the linker cannot encode.
     std::set<const pb::Message *> options;
     bool lacks_type = false;
+    // The enums of a relaxed import seem to be proto2's.
+    bool has_relaxed_import = false;
 };
 
 // std::stable_partition, whose use of a deprecated function in libstdc++ 12 clang warns about.
@@ -107,8 +111,8 @@ struct Needs {
 };
 
 Needs adapt(pb::FileDescriptorProto &file, Origin origin);
-// `pool` has the file's imports.
-void keep_undeclared_as_text(pb::FileDescriptorProto &file, const pb::DescriptorPool &pool);
+// `pool` has the file's imports. Returns the first option without parentheses that no release has.
+std::string keep_undeclared_as_text(pb::FileDescriptorProto &file, const pb::DescriptorPool &pool);
 void keep_as_text(pb::FileDescriptorProto &file, const std::set<const pb::Message *> &options);
 // Turns proto3 into proto2 for the linker, and back.
 void relax(pb::FileDescriptorProto &file);

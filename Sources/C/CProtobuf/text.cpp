@@ -4,6 +4,7 @@
 #include <google/protobuf/stubs/strutil.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "internal.h"
 
@@ -41,6 +42,8 @@ std::string with_values_wrapped(const std::string &text) {
     std::string out;
     int line = 0, column = 0;
     bool is_changed = false, is_bytes = false;
+    // The two tokens before the previous one. Any keyword may be a name, so only its place tells.
+    std::string second_last, third_last;
     auto at = [&](const char *token) { return input.current().text == token; };
     auto has_more = [&] { return input.current().type != pb::io::Tokenizer::TYPE_END; };
     auto copy = [&] {
@@ -50,12 +53,17 @@ std::string with_values_wrapped(const std::string &text) {
         out.append(token.line - line, '\n').append(std::max(0, token.column - column), ' ');
         out += token.text;
         line = token.line, column = token.end_column;
+        third_last = std::exchange(second_last, input.previous().text);
         input.Next();
     };
     input.Next();
     while (has_more()) {
-        bool precedes_value = at("="), is_default = input.previous().text == "default";
-        if (at("bytes") || at(";")) is_bytes = at("bytes") && input.previous().text != ".";
+        bool precedes_value = at("=");
+        bool is_default = input.previous().text == "default" && (second_last == "[" || second_last == ",");
+        // A field: `TYPE NAME =`.
+        if (precedes_value && is_word(input.previous()) && pb::io::Tokenizer::IsIdentifier(second_last)) {
+            is_bytes = second_last == "bytes" && third_last != ".";
+        }
         copy();
         if (!precedes_value) continue;
         size_t start = out.size();

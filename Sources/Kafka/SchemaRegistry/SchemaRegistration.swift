@@ -50,15 +50,14 @@ struct SchemaRegistration {
         return try SchemaCandidate(meant, in: subject, settings, index)
     }
 
-    /// A client that asks for normalizing may count Protobuf's messages in another text than it sends.
+    /// A client may count Protobuf's messages otherwise than the text that it sends would be counted.
     private func asCounted(_ sent: SchemaContent) throws(RegistryError) -> SchemaContent {
-        guard sent.type == SchemaType.protobuf.rawValue, request.flag("normalize") else {
-            return sent
-        }
+        guard sent.type == SchemaType.protobuf.rawValue else { return sent }
+        let normalizes = request.flag("normalize")
         var content = sent
         content.text =
-            try index.derive("as counted", from: sent, in: state) {
-                try $0.textOfNormalizingClient()
+            try index.derive("as counted \(normalizes)", from: sent, in: state) {
+                try (normalizes ? $0.textOfNormalizingClient() : nil) ?? $0.textOfNewVersion
             } ?? sent.text
         return content
     }

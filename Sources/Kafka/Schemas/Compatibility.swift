@@ -34,6 +34,11 @@ package enum CompatibilityLevel: String, Sendable, CaseIterable {
         case backward
         /// The earlier schema reads what the new one writes.
         case forward
+
+        fileprivate func describe(_ incompatibility: Incompatibility) -> String {
+            let (reader, writer) = self == .backward ? ("new", "old") : ("old", "new")
+            return "\(incompatibility) (the \(reader) schema reads, the \(writer) one writes)"
+        }
     }
 
     package struct Violation: Sendable, Equatable, CustomStringConvertible {
@@ -42,10 +47,7 @@ package enum CompatibilityLevel: String, Sendable, CaseIterable {
         package let direction: Direction
         package let incompatibility: Incompatibility
 
-        package var description: String {
-            let (reader, writer) = direction == .backward ? ("new", "old") : ("old", "new")
-            return "\(incompatibility) (the \(reader) schema reads, the \(writer) one writes)"
-        }
+        package var description: String { direction.describe(incompatibility) }
     }
 
     /// Whether all earlier versions count, or only the latest.
@@ -92,13 +94,11 @@ package enum CompatibilityLevel: String, Sendable, CaseIterable {
         of new: Schema,
         against earlier: Schema,
         limits: SchemaLimits = .standard
-    ) throws(SchemaError) -> [Violation] {
-        var found: [Violation] = []
+    ) throws(SchemaError) -> [String] {
+        var found: [String] = []
         for direction in directions {
             let (reader, writer) = direction == .backward ? (new, earlier) : (earlier, new)
-            found += try reader.risks(reading: writer, limits: limits).map {
-                Violation(index: 0, direction: direction, incompatibility: $0)
-            }
+            found += try reader.risks(reading: writer, limits: limits).map(direction.describe)
         }
         return found
     }

@@ -19,9 +19,7 @@ extension ExactJSON {
             try self.init(parsing: bytes, maxDepth: limits.depth, maxValues: limits.steps)
         } catch {
             // The parser names a column; a field is more useful.
-            if ["a repeated key", "too large a number"].contains(where: error.reason.hasPrefix) {
-                try ExactJSON(keepingFaults: bytes, limits: limits)?.checkFaults()
-            }
+            try ExactJSON(keepingFaults: bytes, limits: limits)?.checkFaults()
             throw .data(error.reason)
         }
     }

@@ -3,15 +3,39 @@ import JSONParsing
 extension ExactJSON {
     /// JSON as Avro's Java library reads it: with comments, and the last of repeated keys counts.
     init(avroSchema text: String, limits: SchemaLimits) throws(SchemaError) {
-        let bytes = try Self.blankingComments(in: Array(text.utf8))
+        try self.init(lenient: Self.blankingComments(in: Array(text.utf8)), limits: limits)
+    }
+
+    /// JSON as Confluent's parser reads it, as far as no intended keyword is lost.
+    ///
+    /// The last of repeated keys counts, and stray punctuation may follow the document.
+    init(jsonSchema text: String, limits: SchemaLimits) throws(SchemaError) {
+        try self.init(lenient: Self.droppingPunctuation(after: Array(text.utf8)), limits: limits)
+    }
+
+    private init(lenient bytes: [UInt8], limits: SchemaLimits) throws(SchemaError) {
         do {
             try self.init(schema: String(decoding: bytes, as: UTF8.self), limits: limits)
         } catch {
-            guard error.reason.hasPrefix("a repeated key"),
-                let all = ExactJSON(keepingFaults: bytes, limits: limits)
+            guard error.kind == .invalidSchema,
+                let all = ExactJSON(keepingFaults: bytes, limits: limits),
+                let merged = try? ExactJSON(schema: all.mergingRepeatedKeys.text, limits: limits)
             else { throw error }
-            try self.init(schema: all.mergingRepeatedKeys.text, limits: limits)
+            self = merged
         }
+    }
+
+    private static func droppingPunctuation(after bytes: [UInt8]) -> [UInt8] {
+        var (at, depth) = (0, 0)
+        while at < bytes.count {
+            let byte = Unicode.Scalar(bytes[at])
+            at = byte == "\"" ? endOfString(at: at, in: bytes) : at + 1
+            if byte == "{" || byte == "[" { depth += 1 }
+            guard byte == "}" || byte == "]" else { continue }
+            depth -= 1
+            if depth <= 0 { break }
+        }
+        return bytes[at...].allSatisfy("}],; \t\r\n".utf8.contains) ? Array(bytes[..<at]) : bytes
     }
 
     /// Spaces take the place of comments and of a byte order mark, so errors name the right line.

@@ -3,11 +3,14 @@ enum Rounding {
     case exact
     /// A fraction became the nearest value, as 0.1 must.
     case fraction
-    /// Whole units are lost, or the number became zero.
-    case unacceptable
 
     /// `value` is finite, and the nearest to `digits`.
-    init(of digits: String, to value: some BinaryFloatingPoint & CustomStringConvertible) {
+    ///
+    /// Throws if whole units are lost, or the number became zero.
+    init(
+        of digits: String,
+        to value: some BinaryFloatingPoint & CustomStringConvertible
+    ) throws(SchemaError) {
         let wide = Double(value)
         if digits == wide.description {
             self = .exact
@@ -20,10 +23,17 @@ enum Rounding {
             self = .exact
             return
         }
-        // An exponent marks a number as approximate, and so does a point in its shortest form.
+        // A number is approximate if an exponent stands for its units, or if it is the value's
+        // shortest form, with a point or an exponent.
+        let hasExponent = digits.utf8.contains { $0 | 0x20 == UInt8(ascii: "e") }
         let isApproximate =
-            digits.utf8.contains { $0 | 0x20 == UInt8(ascii: "e") }
-            || digits.utf8.contains(UInt8(ascii: ".")) && number == DecimalNumber(value.description)
-        self = value.isZero || value.ulp > 1 && !isApproximate ? .unacceptable : .fraction
+            hasExponent && number.exponent > 0
+            || (hasExponent || digits.utf8.contains(UInt8(ascii: ".")))
+                && number == DecimalNumber(value.description)
+        guard !value.isZero, value.ulp <= 1 || isApproximate else {
+            let type = value is Float ? "float" : "double"
+            throw .data("a \(type) cannot hold \(excerpt(digits)); the nearest is \(wide)")
+        }
+        self = .fraction
     }
 }

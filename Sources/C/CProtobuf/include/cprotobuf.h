@@ -36,6 +36,10 @@ typedef enum {
     CPROTOBUF_WRITTEN_FIRST,
     /* A FileDescriptorSet of the direct and indirect imports. */
     CPROTOBUF_IMPORTS,
+    /* The name of an option that is neither built in nor custom, if there is one. */
+    CPROTOBUF_UNKNOWN_OPTION,
+    /* A rule of proto3 that the file breaks, if there is one. */
+    CPROTOBUF_PROTO3_ERROR,
     /* With CPROTOBUF_OK, these name an option whose value is wrong, if there is one. */
     CPROTOBUF_ERROR_PLACE,
     CPROTOBUF_ERROR_REASON,

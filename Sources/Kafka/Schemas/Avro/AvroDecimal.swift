@@ -2,6 +2,8 @@
 struct AvroDecimal {
     /// Conversion takes quadratic time, and a JSON number must stay below 1.8e308.
     static let maxDigits = 300
+    /// A longer number is printed as its bytes.
+    static let maxPrintedBytes = 16
 
     private let isNegative: Bool
     /// Values from 0 to 9, the first of them not 0; empty for zero.
@@ -35,7 +37,8 @@ struct AvroDecimal {
         let isNegative = first >= 0x80
         let sign: UInt8 = isNegative ? 0xff : 0
         let significant = bytes.drop { $0 == sign }
-        guard significant.count <= Self.maxDigits / 2 else { return nil }
+        let hasSign = significant.first.map { ($0 >= 0x80) == isNegative } == true
+        guard significant.count + (hasSign ? 0 : 1) <= Self.maxPrintedBytes else { return nil }
         let magnitude = isNegative ? Self.negated([sign] + significant) : Array(significant)
         let digits = Self.convert(magnitude, from: 256, to: 10)
         self.init(isNegative: isNegative, digits: digits, scale: scale)
@@ -51,11 +54,10 @@ struct AvroDecimal {
 
     /// A JSON number with exactly this scale.
     var text: String {
-        let zeros = max(0, max(scale, 0) + 1 - digits.count)
+        let zeros = max(0, scale + 1 - digits.count)
         var text = (repeatElement(0, count: zeros) + digits).map { $0 + 0x30 }
         if scale > 0 { text.insert(UInt8(ascii: "."), at: text.count - scale) }
         return (isNegative ? "-" : "") + String(decoding: text, as: UTF8.self)
-            + (scale < 0 ? "e\(-scale)" : "")
     }
 
     /// The most significant digit comes first, and is not 0 in the result.

@@ -8,6 +8,8 @@ struct AvroDecoder {
     private var output = ""
     private var budget: Budget
     private var zeroWidthItems = 0
+    /// Of the field that is being decoded.
+    private var fieldMeaning: AvroLogicalType?
 
     init(_ payload: ArraySlice<UInt8>, definitions: [AvroDefinition], limits: SchemaLimits) {
         self.definitions = definitions
@@ -72,7 +74,10 @@ struct AvroDecoder {
 
     private mutating func decodeRecord(_ fields: [AvroField], depth: Int) throws(SchemaError) {
         try open("{", depth: depth)
+        let outer = fieldMeaning
+        defer { fieldMeaning = outer }
         for (position, field) in fields.enumerated() {
+            fieldMeaning = field.meaning
             // Names hold nothing that JSON escapes.
             try write(position == 0 ? "\"\(field.name)\":" : ",\"\(field.name)\":")
             do { try decode(field.type, depth: depth) } catch { throw error.within(field.name) }
@@ -173,31 +178,17 @@ struct AvroDecoder {
         bytes: ArraySlice<UInt8>,
         _ logical: AvroLogicalType?
     ) throws(SchemaError) {
-        if let logical {
-            if let number = decimal(bytes, logical) { return try write(number.text) }
-            if AvroLogicalType.mayBeText(bytes) {
-                return try write(#"{"hex":"\#(Array(bytes).hexadecimal)"}"#)
-            }
+        if case .decimal(let precision, let scale) = logical,
+            let number = AvroDecimal(bytes: bytes, scale: scale), number.precision <= precision
+        {
+            return try write(number.text)
+        }
+        if (logical ?? fieldMeaning)?.mayBeTyped(bytes) == true {
+            return try write(#"{"hex":"\#(Array(bytes).hexadecimal)"}"#)
         }
         var text = ""
         for byte in bytes { text.unicodeScalars.append(Unicode.Scalar(byte)) }
         try write(JSONText.quoted(text))
-    }
-
-    private func decimal(_ bytes: ArraySlice<UInt8>, _ logical: AvroLogicalType) -> AvroDecimal? {
-        switch logical {
-        case .decimal(let precision, let scale):
-            return AvroDecimal(bytes: bytes, scale: scale).flatMap {
-                $0.precision <= precision ? $0 : nil
-            }
-        case .bigDecimal:
-            var inner = AvroDecoder(bytes, definitions: [], limits: budget.limits)
-            guard let unscaled = try? inner.take(inner.long()),
-                let scale = try? Int32(exactly: inner.long()), inner.input.isEmpty
-            else { return nil }
-            return AvroDecimal(bytes: unscaled, scale: Int(scale))
-        case .invalidDecimal, .uuid, .duration: return nil
-        }
     }
 
     private mutating func open(_ text: String, depth: Int) throws(SchemaError) {

@@ -7,6 +7,8 @@ struct AvroEncoder {
         case document
         /// The specification's form of defaults: no names of branches, and decimals only as bytes.
         case fieldDefault
+        /// A default as both Avro's Java and its Python reader can use it.
+        case readerDefault
     }
 
     /// How far the values that were written are from their JSON.
@@ -19,6 +21,8 @@ struct AvroEncoder {
 
     private let definitions: [AvroDefinition]
     private var loss = Loss.none
+    /// Of the field that is being encoded.
+    private var fieldMeaning: AvroLogicalType?
     var budget: Budget
     private(set) var output: [UInt8] = []
 
@@ -71,6 +75,27 @@ struct AvroEncoder {
         }
     }
 
+    /// Why the field's default cannot be used; `nil` also if it has none.
+    static func fault(
+        ofDefaultOf field: AvroField,
+        as source: Source,
+        in definitions: [AvroDefinition],
+        depth: Int,
+        _ budget: inout Budget
+    ) throws(SchemaError) -> SchemaError? {
+        guard let value = field.defaultValue else { return nil }
+        var encoder = AvroEncoder(definitions: definitions, budget: budget)
+        encoder.fieldMeaning = field.meaning
+        defer { budget = encoder.budget }
+        do {
+            try encoder.encode(value, as: field.type, from: source, depth: depth)
+            return nil
+        } catch {
+            guard error.kind == .invalidData else { throw error }
+            return error
+        }
+    }
+
     /// Returns whether the value is one of that type.
     private mutating func encode(
         _ json: ExactJSON,
@@ -83,6 +108,7 @@ struct AvroEncoder {
         case (.boolean, .bool(let flag)): output.append(flag ? 1 : 0)
         case (.string, .string(let text)): try write(counted: text.utf8)
         case (.int, .number(let digits)), (.long, .number(let digits)):
+            guard source != .readerDefault || Int64(digits) != nil else { return false }
             let exact =
                 Int64(digits) ?? DecimalNumber(digits).scaled(by: 0).flatMap { Int64(exactly: $0) }
             guard let exact, type == .long || Int32(exactly: exact) != nil else { return false }
@@ -121,15 +147,20 @@ struct AvroEncoder {
                 }
             }
             try budget.spend(members.count / 4)
+            let outer = fieldMeaning
+            defer { fieldMeaning = outer }
             for (field, given) in zip(fields, values) {
+                fieldMeaning = field.meaning
+                let fallback =
+                    source == .readerDefault ? field.defaultValue : field.effectiveDefault
                 do throws(SchemaError) {
-                    guard let value = given ?? field.effectiveDefault else {
+                    guard let value = given ?? fallback else {
                         throw .data("the field is missing and has no default")
                     }
                     try encode(
                         value,
                         as: field.type,
-                        from: given == nil ? .fieldDefault : source,
+                        from: given == nil && source == .document ? .fieldDefault : source,
                         depth: depth + 1
                     )
                 } catch {
@@ -165,11 +196,21 @@ struct AvroEncoder {
             write(Int64(index))
             return try encode(members[0].value, as: branches[index], from: source, depth: depth + 1)
         }
+        if source == .readerDefault, let first = branches.first {
+            do {
+                write(0)
+                return try encode(json, as: first, from: source, depth: depth)
+            } catch {
+                guard error.kind == .invalidData else { throw error }
+                throw .data("\(error); put the default's type first in the union")
+            }
+        }
         // The first branch that loses nothing, or else the first of those that lose least.
         let (start, before) = (output.count, loss)
         defer { loss = max(before, loss) }
         var best: (loss: Loss, bytes: [UInt8])?
         var failures: [SchemaError] = []
+        var decimalFailure: SchemaError?
         for (index, branch) in branches.enumerated() where branch.isNull == json.isNull {
             do {
                 loss = .none
@@ -181,10 +222,13 @@ struct AvroEncoder {
             } catch {
                 guard error.kind == .invalidData else { throw error }
                 failures.append(error)
+                if isDecimal(branch), case .number = json { decimalFailure = error }
             }
             output.removeSubrange(start...)
         }
         if let best {
+            // A number that is too much for the decimal is not rounded instead.
+            if let decimalFailure { throw decimalFailure }
             loss = best.loss
             return output += best.bytes
         }
@@ -193,11 +237,19 @@ struct AvroEncoder {
         throw Self.expected("one of " + labels.joined(separator: ", "), json)
     }
 
+    private func isDecimal(_ type: AvroType) -> Bool {
+        if case .named(let index) = type, case .fixed(_, .decimal) = definitions[index].shape {
+            return true
+        }
+        return if case .primitive(_, .decimal, _) = type { true } else { false }
+    }
+
     private mutating func bytes(
         _ json: ExactJSON,
-        _ logical: AvroLogicalType?,
+        _ declared: AvroLogicalType?,
         from source: Source
     ) throws(SchemaError) -> [UInt8] {
+        let logical = source == .readerDefault ? nil : declared ?? fieldMeaning
         if let logical, source == .document, let bytes = try bytes(json, meaning: logical) {
             return bytes
         }
@@ -206,7 +258,7 @@ struct AvroEncoder {
         let bytes = scalars.flatMap { all in
             all.allSatisfy { $0.value <= 0xff } ? all.map { UInt8($0.value) } : nil
         }
-        if let bytes, logical == nil || !AvroLogicalType.mayBeText(bytes) { return bytes }
+        if let bytes, logical?.mayBeTyped(bytes) != true { return bytes }
         guard let logical, source == .document || bytes != nil else {
             throw Self.expected("bytes, as a string of characters up to U+00FF", json)
         }
@@ -226,7 +278,7 @@ struct AvroEncoder {
         case (_, .object(let members)) where members.count == 1:
             guard let digits = json["hex"]?.stringValue else { return nil }
             try budget.spend(digits.utf8.count / 64)
-            return AvroLogicalType.bytes(hexadecimal: digits.utf8)
+            return [UInt8](hexadecimal: digits.utf8)
         case (.uuid, .string(let text)): return AvroLogicalType.bytes(uuid: text)
         case (.decimal(let precision, let scale), .number(let digits)):
             let number = try decimal(digits, scale: scale, logical)
@@ -265,6 +317,7 @@ struct AvroEncoder {
         from source: Source
     ) throws(SchemaError) -> Real? {
         guard case .number(let digits) = json else {
+            guard source != .readerDefault else { return nil }
             if source == .document { loss = max(loss, .roundedToDouble) }
             switch json.stringValue {
             case "NaN": return Real.nan
@@ -276,13 +329,8 @@ struct AvroEncoder {
         guard let value = Real(digits), value.isFinite else { return nil }
         // Every reader rounds a default.
         guard source == .document else { return value }
-        switch Rounding(of: digits, to: value) {
-        case .exact: break
-        case .fraction: loss = max(loss, type == .float ? .roundedToFloat : .roundedToDouble)
-        case .unacceptable:
-            throw .data(
-                "a \(type.rawValue) cannot hold \(excerpt(digits)); the nearest is \(Double(value))"
-            )
+        if try Rounding(of: digits, to: value) == .fraction {
+            loss = max(loss, type == .float ? .roundedToFloat : .roundedToDouble)
         }
         return value
     }

@@ -5,7 +5,7 @@ enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
     case decimal(precision: Int, scale: Int)
     /// Each value has its own scale.
     case bigDecimal
-    /// Readers ignore it, as the specification says, and get bytes.
+    /// Meant as a decimal, but not declared as the specification demands, so readers get bytes.
     case invalidDecimal
     case uuid
     case duration
@@ -17,8 +17,18 @@ enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
         case ("big-decimal", nil): self = .bigDecimal
         case ("uuid", 16): self = .uuid
         case ("duration", 12): self = .duration
+        case _ where Self.mentionsDecimal(json): self = .invalidDecimal
         default: return nil
         }
+    }
+
+    /// Whether the attributes of a type or a field say in any way that its bytes are a decimal.
+    static func mentionsDecimal(_ json: ExactJSON) -> Bool {
+        let connectNames = [
+            "org.apache.kafka.connect.data.Decimal", "io.debezium.data.VariableScaleDecimal",
+        ]
+        return ["decimal", "big-decimal"].contains(json["logicalType"]?.stringValue)
+            || json["connect.name"]?.stringValue.map(connectNames.contains) == true
     }
 
     private static func decimal(_ json: ExactJSON, size: Int?) -> AvroLogicalType {
@@ -37,7 +47,7 @@ enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
         switch self {
         case .decimal(let precision, let scale): "decimal(\(precision), \(scale))"
         case .bigDecimal: "big-decimal"
-        case .invalidDecimal: "decimal without a valid precision and scale"
+        case .invalidDecimal: "decimal without a valid logical type"
         case .uuid: "uuid"
         case .duration: "duration"
         }
@@ -53,10 +63,26 @@ enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
         }
     }
 
-    /// Whether Avro's JSON string for these bytes could be something that a person typed.
+    /// Whether Avro's JSON string for these bytes may be a value that a person typed.
     ///
     /// `"12"` is such a string: as the bytes of a decimal it means 125.94, so neither reading is safe.
-    static func mayBeText(_ bytes: some Collection<UInt8>) -> Bool {
+    /// The test is narrow where values are printed as such strings.
+    func mayBeTyped(_ bytes: some Collection<UInt8>) -> Bool {
+        switch self {
+        case .uuid: return false
+        case .duration:
+            // As bytes, ISO 8601's `P1Y` would be more than 500 million months.
+            return bytes.first == UInt8(ascii: "P")
+                && bytes.dropFirst().allSatisfy("0123456789.,YMWDTHS".utf8.contains)
+        case .decimal where bytes.count <= AvroDecimal.maxPrintedBytes: return Self.isText(bytes)
+        case .bigDecimal where bytes.first.map({ Int($0) / 2 + 2 }) != bytes.count:
+            // A value is a length, as many bytes, and a scale.
+            return Self.isText(bytes)
+        case .decimal, .bigDecimal, .invalidDecimal: return Self.isNumber(bytes)
+        }
+    }
+
+    private static func isText(_ bytes: some Collection<UInt8>) -> Bool {
         let isControl = { (byte: UInt8) in
             (byte < 0x20 && ![0x09, 0x0a, 0x0d].contains(byte)) || (0x7f..<0xa0).contains(byte)
         }
@@ -65,19 +91,20 @@ enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
             || !(bytes.contains(where: isControl) || bytes.allSatisfy { $0 >= 0xc0 })
     }
 
-    /// The bytes that pairs of hexadecimal digits stand for.
-    static func bytes(hexadecimal text: some Collection<UInt8>) -> [UInt8]? {
-        let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-        guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
-        return stride(from: 0, to: digits.count, by: 2).map {
-            UInt8(digits[$0] << 4 | digits[$0 + 1])
-        }
+    /// Such as `-1 250`, `$5`, `1e3` or `12.50 EUR`.
+    private static func isNumber(_ bytes: some Collection<UInt8>) -> Bool {
+        let isDigit = { (byte: UInt8) in (0x30...0x39).contains(byte) }
+        let signs = Array("+-.,_'eE$% \t\r\n".utf8) + [0xa0, 0xa3, 0xa5]
+        let number = bytes.prefix { isDigit($0) || signs.contains($0) }
+        guard number.contains(where: isDigit) else { return false }
+        let unit = bytes.dropFirst(number.count)
+        return unit.isEmpty || unit.count == 3 && unit.allSatisfy { (0x41...0x5a).contains($0) }
     }
 
     static func bytes(uuid text: String) -> [UInt8]? {
         guard text.utf8.count == 36 else { return nil }
         let groups = text.utf8.split(separator: UInt8(ascii: "-"))
         guard groups.map(\.count) == [8, 4, 4, 4, 12] else { return nil }
-        return bytes(hexadecimal: groups.flatMap { $0 })
+        return [UInt8](hexadecimal: groups.flatMap { $0 })
     }
 }

@@ -178,12 +178,13 @@ struct AvroParser {
             throw .schema("a record needs an array of \"fields\"")
         }
         var fields: [AvroField] = []
+        let isDecimal = AvroLogicalType.mentionsDecimal(json)
         for entry in list {
             let name = entry["name"]?.stringValue ?? "field \(fields.count + 1)"
             path.append(name)
             defer { path.removeLast() }
             do {
-                fields.append(try field(entry, in: namespace))
+                fields.append(try field(entry, in: namespace, ofDecimal: isDecimal))
             } catch {
                 throw error.within(name)
             }
@@ -193,7 +194,8 @@ struct AvroParser {
 
     private mutating func field(
         _ json: ExactJSON,
-        in namespace: String
+        in namespace: String,
+        ofDecimal: Bool
     ) throws(SchemaError) -> AvroField {
         let order = (json["order"] ?? .string("ascending")).stringValue?.lowercased() ?? ""
         guard ["ascending", "descending", "ignore"].contains(order) else {
@@ -209,7 +211,8 @@ struct AvroParser {
             properties: Self.properties(
                 of: json,
                 except: ["name", "doc", "default", "order", "aliases"]
-            )
+            ),
+            meaning: ofDecimal || AvroLogicalType.mentionsDecimal(json) ? .invalidDecimal : nil
         )
     }
 

@@ -1,7 +1,7 @@
 /// The specification's "Schema Resolution", asked of every value that the writer allows.
 ///
-/// The verdicts are those of Java's library, which looks at neither logical types nor the values of
-/// defaults. `AvroRisks` does.
+/// The verdicts are those of Java's library, except that a default must be one that readers can use.
+/// Logical types are left to `AvroRisks`.
 struct AvroResolution {
     private struct Pair: Hashable {
         let reader: Int
@@ -120,13 +120,8 @@ struct AvroResolution {
                         )
                     } else if let position = sources.first {
                         try compare(field.type, written[position].type, depth: depth)
-                    } else if field.defaultValue == nil {
-                        .init(
-                            "READER_FIELD_MISSING_DEFAULT_VALUE",
-                            "the writer has no field \(excerpt(field.name)), and the reader's has no default"
-                        )
                     } else {
-                        []
+                        try checkDefault(of: field, depth: depth)
                     }
                 try found.add(reasons, within: field.name, &budget)
             }
@@ -146,6 +141,23 @@ struct AvroResolution {
             return Self.mismatch("\(reader.keyword) \(name)", "\(writer.keyword) \(writtenName)")
         }
         return found
+    }
+
+    private mutating func checkDefault(
+        of field: AvroField,
+        depth: Int
+    ) throws(SchemaError) -> [Incompatibility] {
+        let rule = "READER_FIELD_MISSING_DEFAULT_VALUE"
+        let missing = "the writer has no field \(excerpt(field.name)), and the reader's "
+        guard field.defaultValue != nil else { return .init(rule, missing + "has no default") }
+        let fault = try AvroEncoder.fault(
+            ofDefaultOf: field,
+            as: .readerDefault,
+            in: readers,
+            depth: depth,
+            &budget
+        )
+        return fault.map { .init(rule, missing + "default does not fit its type: \($0)") } ?? []
     }
 
     private static func reads(_ reader: AvroType.Primitive, _ writer: AvroType.Primitive) -> Bool {

@@ -138,20 +138,24 @@ struct AvroRisks {
         of field: AvroField,
         depth: Int
     ) throws(SchemaError) -> [Incompatibility] {
-        guard let value = field.effectiveDefault else { return [] }
-        var encoder = AvroEncoder(definitions: readers, budget: resolution.budget)
-        defer { resolution.budget = encoder.budget }
-        do {
-            try encoder.encode(value, as: field.type, from: .fieldDefault, depth: depth)
-            return []
-        } catch {
-            guard error.kind == .invalidData else { throw error }
+        let missing = "the writer has no field \(excerpt(field.name)), and "
+        let first = if case .union(let branches) = field.type { branches.first } else { field.type }
+        if case .primitive(let type, _, _) = first, type == .float || type == .double,
+            let whole = field.defaultValue?.integerValue
+        {
             return .init(
                 "UNUSABLE_DEFAULT",
-                "the writer has no field \(excerpt(field.name)), and the reader's default "
-                    + "does not fit its type: \(error)"
+                missing + "Apache's Python library needs its default written as \(whole).0"
             )
         }
+        let fault = try AvroEncoder.fault(
+            ofDefaultOf: field,
+            as: .fieldDefault,
+            in: readers,
+            depth: depth,
+            &resolution.budget
+        )
+        return fault.map { .init("UNUSABLE_DEFAULT", missing + "\($0)") } ?? []
     }
 
     /// What the values of a type stand for.

@@ -76,6 +76,8 @@ struct AvroField: Sendable {
     let order: String?
     let aliases: [String]
     var properties: AvroProperties
+    /// What its `bytes` or `fixed` stand for if only the field or its record says so.
+    let meaning: AvroLogicalType?
 
     /// The positions of the writer's fields that this one names, itself or by an alias.
     func sources(in positions: [String: Int]) -> Set<Int> {

@@ -7,8 +7,8 @@ final class JSONSchemaComparison {
     /// What is let pass although a reader may refuse a document.
     enum Tolerance {
         case exact
-        /// As in Confluent's default policy: a required property may have a default, the branches
-        /// of `oneOf` are taken not to overlap, and Connect's bytes may change their JSON type.
+        /// As in Confluent's default policy: a required property may have a default, and the
+        /// branches of `oneOf` are taken not to overlap.
         case strict
         /// Also, objects may gain and lose properties, and be closed.
         case lenient
@@ -157,12 +157,6 @@ final class JSONSchemaComparison {
         _ written: WrittenValues
     ) throws(SchemaError) -> [Incompatibility] {
         guard written.types.isSubset(of: reader.types) else {
-            if tolerance != .exact, reader.isConnectBytes,
-                written.parts.contains(where: \.isConnectBytes),
-                [reader.types, written.types].allSatisfy({ $0 == .string || $0 == .number })
-            {
-                return []
-            }
             let rule =
                 written.types.isDisjoint(with: reader.types) ? "TYPE_CHANGED" : "TYPE_NARROWED"
             let allowed = written.types == .all ? "any value" : "\(written.types)"

@@ -8,7 +8,6 @@ struct Keywords {
 
     func read(into node: inout Subschema, scope: SchemaLocation.Scope) throws(SchemaError) {
         node.types = try types()
-        node.isConnectBytes = location["connect.type"]?.json.stringValue == "bytes"
         node.minimum = try bound("minimum", "exclusiveMinimum", in: scope, isTighter: >)
         node.maximum = try bound("maximum", "exclusiveMaximum", in: scope, isTighter: <)
         let digits = DecimalNumber.maxDivisorDigits
@@ -33,10 +32,11 @@ struct Keywords {
         var form = ""
         for (name, value) in location.json.members ?? [] {
             switch name {
-            case "title", "description", "format", "examples", "$comment", "connect.index": continue
-            case "default": form += "default,"
-            case "type", "minLength", "maxLength", "pattern", "minimum", "maximum", "multipleOf",
+            case "title", "description", "format", "examples", "$comment", "connect.index",
                 "connect.type":
+                continue
+            case "default": form += "default,"
+            case "type", "minLength", "maxLength", "pattern", "minimum", "maximum", "multipleOf":
                 form += name + value.text + ","
             default: return nil
             }

@@ -197,8 +197,6 @@ struct Subschema: Sendable {
     var types = JSONTypes.all
     var values: ValueSet?
     var hasDefault = false
-    /// Kafka Connect's bytes, which its converter writes as a string or, for a decimal, as a number.
-    var isConnectBytes = false
     /// The URI of a draft's meta-schema, or of a part of one; a subschema with it has no other keyword.
     var metaSchema: String?
 

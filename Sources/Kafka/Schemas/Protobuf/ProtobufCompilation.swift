@@ -8,6 +8,8 @@ struct ProtobufCompilation {
     let writtenFirst: [UInt8]
     let imports: [UInt8]
     let wrongOption: SchemaError?
+    let unknownOption: String?
+    let proto3Error: SchemaError?
     let isAdapted: Bool
 
     /// `references` is a `FileDescriptorSet`, and `tags` has the new tags by full name.
@@ -56,6 +58,10 @@ struct ProtobufCompilation {
         writtenFirst = bytes(CPROTOBUF_WRITTEN_FIRST)
         imports = bytes(CPROTOBUF_IMPORTS)
         wrongOption = reason.isEmpty ? nil : error
+        let (option, rule) = (string(CPROTOBUF_UNKNOWN_OPTION), bytes(CPROTOBUF_PROTO3_ERROR))
+        unknownOption = option.isEmpty ? nil : excerpt(option)
+        proto3Error =
+            rule.isEmpty ? nil : .schema(String(decoding: rule.prefix(1000), as: UTF8.self))
         isAdapted = cprotobuf_is_adapted(result)
     }
 }

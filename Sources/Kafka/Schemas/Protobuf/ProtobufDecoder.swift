@@ -107,7 +107,7 @@ struct ProtobufDecoder {
         // The encoder refuses Base64 that looks like a number. Such bytes are negative, so one more
         // byte of ones keeps their value.
         if message.isDecimal, let bytes = values[1]?.last?.bytes.array,
-            isDigits(Base64.standard.encode(bytes))
+            looksLikeNumber(Base64.standard.encode(bytes))
         {
             values[1] = [.bytes(ByteSlice([0xff] + bytes))]
         }

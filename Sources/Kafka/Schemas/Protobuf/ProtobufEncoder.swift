@@ -77,7 +77,8 @@ struct ProtobufEncoder {
             guard named.insert(field.number).inserted else {
                 throw .data("the field \(field.name) is given under both of its names")
             }
-            if message.isDecimal, field.number == 1, value.stringValue.map(isDigits) == true {
+            if message.isDecimal, field.number == 1, value.stringValue.map(looksLikeNumber) == true
+            {
                 let reason =
                     "\(value.summary) would be read as Base64; give the unscaled number's bytes, "
                     + "big-endian in two's complement, such as \"BOI=\" for 1250"
@@ -270,12 +271,7 @@ struct ProtobufEncoder {
             guard !digits.utf8.contains(where: { $0 | 0x20 == UInt8(ascii: "x") }),
                 let number = T(digits), number.isFinite
             else { break }
-            guard Rounding(of: digits, to: number) != .unacceptable else {
-                let type = T.self == Float.self ? "float" : "double"
-                throw .data(
-                    "a \(type) cannot hold \(excerpt(digits)); the nearest is \(Double(number))"
-                )
-            }
+            _ = try Rounding(of: digits, to: number)
             return number
         default: break
         }

@@ -14,10 +14,22 @@ extension Schema {
                 + "group is declared before it, so a reader may take it for another message. "
                 + "Declare nested messages before maps and groups."
         }
+        if let name = protobuf?.unknownOption {
+            return "The option \(name) is unknown and has no effect. Correct its spelling, or put "
+                + "the name of a custom option in parentheses."
+        }
         return protobuf?.wrongOption.map {
             "An option is wrong, and clients that read the descriptor do not see it (\($0)). "
                 + "Register a version that corrects it."
         }
+    }
+
+    /// The text for a new version, if this one would be taken for a text that release 0.3.0 stored.
+    package var textOfNewVersion: String? {
+        guard let protobuf, !protobuf.isFromDescriptor, protobuf.footer.isEmpty,
+            !ambiguousMessages.isEmpty
+        else { return nil }
+        return text + ProtobufSchema.countsWrittenMessages
     }
 
     /// The text that a request with the parameter `normalize=true` means, if it is another.

@@ -18,9 +18,12 @@ struct ProtobufSchema: SchemaFormat {
     let isFromDescriptor: Bool
     let needsLevel4: Bool
     let wrongOption: SchemaError?
+    /// The name of an option that is neither built in nor custom.
+    let unknownOption: String?
+    private let proto3Error: SchemaError?
     let indexes: ProtobufIndexes
     /// Empty, or `countsWrittenMessages`.
-    private let footer: String
+    let footer: String
     /// A `FileDescriptorProto`, with the messages in the order of their indexes.
     private let descriptor: [UInt8]
     private let references: [SchemaReference]
@@ -43,7 +46,7 @@ struct ProtobufSchema: SchemaFormat {
         )
         let countsAll =
             compiled.writtenFirst.isEmpty || given != nil
-            || Self.escaped(text) == Self.escaped(compiled.text)
+            || ProtobufLayout.isOfRelease03(text)
         footer = countsAll ? "" : Self.countsWrittenMessages
         self.text = compiled.text + footer
         self.references = references
@@ -51,6 +54,7 @@ struct ProtobufSchema: SchemaFormat {
         isFromDescriptor = given != nil
         needsLevel4 = compiled.isAdapted || references.contains { $0.schema.needsLevel4 }
         wrongOption = compiled.wrongOption
+        (unknownOption, proto3Error) = (compiled.unknownOption, compiled.proto3Error)
         descriptor = countsAll ? compiled.descriptor : compiled.writtenFirst
         let other = countsAll ? compiled.writtenFirst : compiled.descriptor
         do {
@@ -80,13 +84,6 @@ struct ProtobufSchema: SchemaFormat {
             topLevelFields = names
         } catch {
             throw .schema("its descriptor cannot be read: \(error)")
-        }
-    }
-
-    /// As release 0.3.0 printed strings.
-    private static func escaped(_ text: String) -> [UInt8] {
-        text.utf8.reduce(into: []) {
-            if $1 < 0x80 { $0.append($1) } else { $0 += "\\\(String($1, radix: 8))".utf8 }
         }
     }
 
@@ -136,7 +133,7 @@ struct ProtobufSchema: SchemaFormat {
     }
 
     func validate(limits: SchemaLimits) throws(SchemaError) {
-        if let wrongOption { throw wrongOption }
+        if let error = wrongOption ?? proto3Error { throw error }
     }
 
     func hasTopLevelField(_ name: String) -> Bool { topLevelFields.contains(PropertyName(name)) }

@@ -28,10 +28,19 @@ extension ProtobufMessage {
     var isDecimal: Bool { name == "confluent.type.Decimal" && fields[1]?.kind == .bytes }
 }
 
-/// Whether Base64 may have been meant as an integer.
-func isDigits(_ text: String) -> Bool {
-    let digits = text.utf8.dropFirst(text.utf8.first == UInt8(ascii: "-") ? 1 : 0)
-    return !digits.isEmpty && digits.allSatisfy { (0x30...0x39).contains($0) }
+/// Whether Base64 may have been meant as a number, such as `1250`, `+125`, `1e10` or `1_000`.
+///
+/// Such Base64 begins with a digit or a sign, and so its first byte is 0x80 or more.
+func looksLikeNumber(_ text: String) -> Bool {
+    let parts = text.utf8.split(maxSplits: 1, omittingEmptySubsequences: false) {
+        $0 | 0x20 == UInt8(ascii: "e")
+    }
+    return parts.allSatisfy { part in
+        let digits = part.dropFirst(part.first.map("+-".utf8.contains) == true ? 1 : 0)
+        let isDigit = { (byte: UInt8) in (0x30...0x39).contains(byte) }
+        return digits.first.map(isDigit) == true
+            && digits.allSatisfy { isDigit($0) || $0 == UInt8(ascii: "_") }
+    }
 }
 
 func camelCase(_ name: String) -> String {

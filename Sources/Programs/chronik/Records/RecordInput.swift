@@ -72,17 +72,10 @@ struct RecordInput {
 
     private func bytes(of text: ByteSlice) throws(CommandError) -> ByteSlice {
         guard form == .base64 || form == .hex else { return text }
-        let bytes = form == .hex ? Self.bytes(hex: text.array) : Base64.standard.decode(text.array)
+        let bytes =
+            form == .hex ? [UInt8](hexadecimal: text.array) : Base64.standard.decode(text.array)
         guard let bytes else { throw CommandError("is not \(form)") }
         return ByteSlice(bytes)
-    }
-
-    private static func bytes(hex text: [UInt8]) -> [UInt8]? {
-        let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-        guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
-        return stride(from: 0, to: digits.count, by: 2).map {
-            UInt8(digits[$0] << 4 | digits[$0 + 1])
-        }
     }
 
     // MARK: JSON
@@ -129,6 +122,14 @@ struct RecordInput {
         let chosen = draft.encodings.firstIndex { $0.part == part }
         guard let decoded = json["\(part)_decoded"], chosen != nil || json[part.rawValue] == nil
         else { return draft.message[part] = try Self.bytes(part, of: json) }
+        if let warning = json["\(part)_warning"]?.stringValue {
+            throw CommandError(
+                "has a \(part)_warning, so \(part)_decoded may not be the original: "
+                    + warning.prefix(300),
+                remedy: "keep \(part) and leave out --\(part)-schema to copy the bytes, "
+                    + "or remove \(part)_warning to encode the JSON as it is"
+            )
+        }
         draft.message[part] = ByteSlice(decoded.text)
         let messageName = json["\(part)_message"]?.stringValue
         if let chosen {

@@ -7,6 +7,7 @@ import KafkaMessages
 import KafkaProtocol
 import NodeCore
 import Platform
+import Schemas
 import Security
 
 /// Produces one record with `acks=all`.
@@ -77,21 +78,14 @@ struct RecordProduction: ConsoleChange {
         case .hex, .base64:
             let bytes = await client.worker.run {
                 let digits = text.filter { $0 > UInt8(ascii: " ") }
-                return format == .hex ? unhex(digits) : Base64.standard.decode(digits)
+                return format == .hex
+                    ? [UInt8](hexadecimal: digits) : Base64.standard.decode(digits)
             }
             guard let bytes else {
                 let expected = format == .hex ? "pairs of hexadecimal digits" : "Base64"
                 throw ConsoleError(400, "the \(part) is not valid; expected \(expected)")
             }
             return ByteSlice(bytes)
-        }
-    }
-
-    private static func unhex(_ text: [UInt8]) -> [UInt8]? {
-        let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-        guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
-        return stride(from: 0, to: digits.count, by: 2).map {
-            UInt8(digits[$0] * 16 + digits[$0 + 1])
         }
     }
 
