@@ -211,6 +211,15 @@ def test_the_port_has_the_clusters_tls_logins_and_acls(cluster_factory, tmp_path
     assert call(shop, "GET", "/subjects") == (200, ["orders-value"])
     assert call(shop, "GET", f"/schemas/ids/{hidden}")[1]["error_code"] == 40301
     assert call(shop, "DELETE", "/subjects/orders-value")[1]["error_code"] == 40301
+    in_context = (shop, "POST", "/subjects/:.shop:orders-value/versions", fixed("order"))
+    assert call(*in_context)[1]["error_code"] == 40301
+    assert call(admin, "PUT", "/mode/:.shop:", {"mode": "READWRITE"})[0] == 200
+    assert call(*in_context)[0] == 200
+    references = [{"name": "pay", "subject": "pay-value", "version": 1}]
+    union = {"schema": '["null", "pay"]', "references": references}
+    assert call(admin, "POST", "/subjects/orders-key/versions", union)[0] == 200
+    assert call(shop, "GET", "/subjects/orders-key/versions/1")[0] == 200
+    assert call(shop, "GET", "/subjects/orders-key/versions/1?format=resolved")[0] == 403
 
     def audited(*words):
         return any(all(word in line for word in words) for line in node.log().splitlines())

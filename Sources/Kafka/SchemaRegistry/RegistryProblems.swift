@@ -105,8 +105,10 @@ struct RegistryProblems {
         let named = versions.keys.sorted().prefix(Self.maxNamed).map {
             "\(Self.name($0, id: state[$0]?.id)): \(Self.printable(versions[$0] ?? "", 400))"
         }
-        let records = (skipped.values.flatMap(\.values) + flawedConfigs.values + ignored).sorted()
-        return (versions.count + records.count, Array((named + records).prefix(Self.maxNamed)))
+        let records = (skipped.values.flatMap(\.values) + flawedConfigs.values).sorted()
+        // Versions that are not served at all come first, so that no warning hides them.
+        let first = (ignored.sorted() + named + records).prefix(Self.maxNamed)
+        return (ignored.count + versions.count + records.count, Array(first))
     }
 
     private static func spelling(_ bytes: [UInt8]) -> [UInt8] { Array(bytes.prefix(maxKeyBytes)) }
