@@ -217,7 +217,7 @@ Needs adapt(pb::FileDescriptorProto &file, Origin origin) {
         merge_meta(set);
         for (const Option &option : set.pending) {
             const auto &first = option.name(0);
-            needs.meta |= is_confluents(option);
+            needs.meta |= is_confluents(option) && pb::HasSuffixString(first.name_part(), "_meta");
             needs.newer_options |= !first.is_extension() && !set.type.FindFieldByName(first.name_part());
         }
     });

@@ -95,10 +95,10 @@ enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
     private static func isNumber(_ bytes: some Collection<UInt8>) -> Bool {
         let isDigit = { (byte: UInt8) in (0x30...0x39).contains(byte) }
         let signs = Array("+-.,_'eE$% \t\r\n".utf8) + [0xa0, 0xa3, 0xa5]
-        let number = bytes.prefix { isDigit($0) || signs.contains($0) }
-        guard number.contains(where: isDigit) else { return false }
-        let unit = bytes.dropFirst(number.count)
-        return unit.isEmpty || unit.count == 3 && unit.allSatisfy { (0x41...0x5a).contains($0) }
+        let hasCurrency = bytes.suffix(3).allSatisfy { (0x41...0x5a).contains($0) }
+        let number = bytes.dropLast(hasCurrency ? 3 : 0)
+        return number.contains(where: isDigit)
+            && number.allSatisfy { isDigit($0) || signs.contains($0) }
     }
 
     static func bytes(uuid text: String) -> [UInt8]? {
