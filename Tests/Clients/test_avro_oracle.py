@@ -97,13 +97,28 @@ def test_the_specification_decides_where_the_library_is_wrong(rule, reader, writ
     [
         (money(9, 3), money(9, 2), "DECIMAL_SCALE_CHANGED"),
         (money(4, 2), money(9, 2), "DECIMAL_PRECISION_DECREASED"),
-        (record("R", ("f", "string", {"default": None})), record("R"), "UNUSABLE_DEFAULT"),
+        (record("R", ("f", "double", {"default": 0})), record("R"), "UNUSABLE_DEFAULT"),
     ],
 )
 def test_what_the_library_overlooks_is_compatible_with_a_risk(reader, writer, risk):
     assert our_verdicts([(reader, writer)]) == [library_verdict(reader, writer)] == [True]
     (response,) = ask([{"schema": ours(reader), "risksOf": ours(writer)}])
     assert [found["rule"] for found in response["risks"]] == [risk]
+
+
+@pytest.mark.parametrize(
+    "type, default",
+    [
+        *[("string", None), ("int", 1.0), ("double", "NaN"), (["int", "null"], None)],
+        *[(["null", "string"], "a"), ({"type": "map", "values": ["null", "int"]}, {"a": 1})],
+    ],
+)
+def test_a_default_that_fails_the_librarys_reader_is_incompatible(type, default):
+    reader, writer = record("R", ("f", type, {"default": default})), record("R")
+    parsed = [avro.schema.parse(json.dumps(side)) for side in (writer, reader)]
+    with pytest.raises(avro.errors.InvalidDefaultException):
+        avro.io.DatumReader(*parsed).read(avro.io.BinaryDecoder(io.BytesIO()))
+    assert our_verdicts([(reader, writer)]) == [False]
 
 
 def payload_of(data):
@@ -115,7 +130,7 @@ def payload_of(data):
 def test_decimals_of_every_length_equal_pythons_integers():
     numbers = [
         sign * (base**power + step)
-        for base, powers in ((2, range(0, 990, 7)), (10, range(0, 300, 13)))
+        for base, powers in ((2, [*range(0, 990, 7), 127]), (10, range(0, 300, 13)))
         for power in powers
         for step in (-1, 0, 1)
         for sign in (1, -1)
@@ -127,11 +142,19 @@ def test_decimals_of_every_length_equal_pythons_integers():
         for number in numbers
     ]
     assert [r["payload"] for r in ask([{"schema": source, "json": t} for t in texts])] == payloads
-    assert [r["json"] for r in ask([{"schema": source, "payload": p} for p in payloads])] == texts
+    printed = [r["json"] for r in ask([{"schema": source, "payload": p} for p in payloads])]
+    for number, text, shown in zip(numbers, texts, printed, strict=True):
+        assert (shown == text) if -(2**127) <= number < 2**127 else shown.startswith('"')
+    assert [r["payload"] for r in ask([{"schema": source, "json": t} for t in printed])] == payloads
 
 
 @pytest.mark.parametrize(
-    "type", [money(2, 1), money(0, 0), {**money(0, 0), "logicalType": "big-decimal"}]
+    "type",
+    [
+        *[money(2, 1), money(0, 0), {**money(0, 0), "logicalType": "big-decimal"}],
+        {"type": "bytes", "connect.name": "org.apache.kafka.connect.data.Decimal"},
+        record("R", ("f", "bytes", {"logicalType": "decimal"})),
+    ],
 )
 def test_bytes_that_are_no_decimal_are_produced_again(type):
     seeded = random.Random(1)

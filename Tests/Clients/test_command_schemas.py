@@ -256,6 +256,21 @@ def test_a_decoded_record_is_copied_with_the_fields_that_its_schema_lacks(chroni
     assert original["value_decoded"] == {"a": 1} and "lacks 1 field" in original["value_warning"]
     assert "lacks 1 field" in chronik.run("consume", topic, "-d", "value").stderr
     assert copy == original | {"offset": 1} and content(copy).endswith(b"\x78\xff\x01")
+    encode = ["produce", topic, "--input", "json", "--value-schema", topic]
+    refusal = chronik.run(*encode, input=printed, code=1).stderr
+    assert "line 1 has a value_warning" in refusal and "lacks 1 field" in refusal
+    del original["value_warning"]
+    chronik.run(*encode, input=json.dumps(original))
+    _, _, encoded = records(chronik, topic, "-d", "value")
+    assert content(encoded).endswith(b"\x00\x08\x01")
+
+
+def test_a_new_text_in_the_layout_of_an_old_one_counts_as_java_does(chronik, topic):
+    lines = ["message Laid {", "  map<int32, int32> m = 1;", "", "  message B {", "  }", "}", ""]
+    register(chronik, topic, "\n".join(['syntax = "proto3";', "", *lines]), kind="protobuf")
+    chronik.run("produce", topic, "--value-schema", topic, "--value-message", "Laid.B", input="{}")
+    [record] = records(chronik, topic)
+    assert content(record)[5:] == b"\x04\x00\x00"
 
 
 def test_what_does_not_fit_is_refused_or_shown_as_bytes_with_the_reason(chronik, topic):

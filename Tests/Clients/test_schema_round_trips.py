@@ -9,6 +9,7 @@ import io
 import json
 import os
 import random
+import re
 
 import fastavro
 import pytest
@@ -59,7 +60,11 @@ class Topic:
         lines = self.consume("--decode", "value")
         assert all("value_decoded" in json.loads(line) for line in lines), lines
         again = ["--input", "json", "--value-schema", self.subject]
-        self.chronik.run("produce", self.name, *again, input="\n".join(lines))
+        # `produce` refuses a line with this warning until it is removed.
+        confirmed = re.sub(
+            r'"value_warning":"its message indexes may also mean [\w.]+",', "", "\n".join(lines)
+        )
+        self.chronik.run("produce", self.name, *again, input=confirmed)
         return lines, [content(json.loads(line)) for line in self.consume("-o", len(values))]
 
     def consume(self, *options):

@@ -51,6 +51,10 @@ struct AvroRiskTests {
             avroRecord("", name: "I"), "UNUSABLE_DEFAULT /f/d"
         ),
         (
+            avroRecord(#"{"name":"d","type":"double","default":0}"#, name: "I"),
+            avroRecord("", name: "I"), "UNUSABLE_DEFAULT /f/d"
+        ),
+        (
             avroRecord(
                 #"{"name":"a","type":"int"},{"name":"b","type":"int","aliases":["a"]}"#,
                 name: "I"
@@ -75,6 +79,22 @@ struct AvroRiskTests {
         let found = try read.risks(reading: written).map { "\($0.rule) \($0.path)" }
         #expect(found == [risk].compactMap { $0 })
         #expect(try written.risks(reading: written) == [])
+    }
+
+    @Test(arguments: [
+        (#"{"type":"enum","name":"E","symbols":["A"]}"#, #""Z""#), (#""string""#, "null"),
+        (#"{"type":"fixed","name":"F","size":2}"#, #""a""#), (#""int""#, "1.0"),
+        (#""double""#, #""1.5""#), (#""double""#, #""NaN""#), (#"["int","null"]"#, "null"),
+        (#"{"type":"array","items":["null","int"]}"#, "[1]"),
+        (avroRecord(#"{"name":"n","type":"int","default":null}"#, name: "I"), "{}"),
+    ])
+    func `a default that a reader cannot use is incompatible`(type: String, value: String) throws {
+        let reader = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
+        #expect(
+            try reader.problems(reading: avro(avroRecord("")))
+                == ["READER_FIELD_MISSING_DEFAULT_VALUE /f"]
+        )
+        #expect(try reader.problems(reading: reader) == [])
     }
 
     @Test func `a field that names two of the writer's is incompatible`() throws {

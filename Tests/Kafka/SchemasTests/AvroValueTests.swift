@@ -4,6 +4,8 @@ import Testing
 private let money = #"{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}"#
 private let bigDecimal = #"{"type":"bytes","logicalType":"big-decimal"}"#
 
+private let connect = #""connect.name":"org.apache.kafka.connect.data.Decimal""#
+
 private func fixed(_ size: Int, _ logical: String, _ more: String = "") -> String {
     #"{"type":"fixed","name":"F","size":\#(size),"logicalType":"\#(logical)"\#(more)}"#
 }
@@ -17,7 +19,10 @@ struct AvroValueTests {
         (fixed(4, "decimal", #","precision":9"#), #""1250""#),
         (fixed(4, "decimal", #","precision":9"#), #"{"hex":"01"}"#),
         (#"{"type":"bytes","logicalType":"decimal"}"#, #""12.50""#),
-        (fixed(12, "duration"), #""P1Y2M3DT4H5M""#), (fixed(16, "uuid"), #""0123456789abcdef""#),
+        (fixed(12, "duration"), #""P1Y2M3DT4H5M""#),
+        (#""float""#, "1.6777217e7"), (#""double""#, "9007199254740993e0"),
+        (#"[\#(money),"float"]"#, "123456789.78"),
+        (#"["double",\#(money)]"#, "0.12345678901234567891"),
         (#""float""#, "16777217"), (#""float""#, "16777217.0"), (#""float""#, "1e39"),
         (#""float""#, "1e-50"), (#""double""#, "9007199254740993"), (#""double""#, "1e-400"),
         (#""double""#, "1e400"), (#"{"type":"int","logicalType":"date"}"#, #""2030-01-31""#),
@@ -34,14 +39,15 @@ struct AvroValueTests {
         (money, "12.5", "12.50"), (money, #""\u0004\u00e2""#, "12.50"),
         (money, #""\u00ff""#, "-0.01"), (money, #"{"hex":"3132"}"#, "125.94"),
         (money, #"{"hex":"31322E3530"}"#, #"{"hex":"31322e3530"}"#),
-        (bigDecimal, "-1.50", "-1.50"), (bigDecimal, "1.2e4", "12e3"),
+        (#"[\#(money),"float"]"#, "0.125", #"{"float":0.125}"#),
+        (#""float""#, "6.02214076e23", "6.0221406e+23"),
         (
-            fixed(20, "decimal", #","precision":45"#), "-1e44",
-            "-1" + String(repeating: "0", count: 44)
+            fixed(20, "decimal", #","precision":45"#), "-1e38",
+            "-1" + String(repeating: "0", count: 38)
         ),
         (
             fixed(16, "uuid"), #""30313233-3435-3637-3839-616263646566""#,
-            #"{"hex":"30313233343536373839616263646566"}"#
+            #""0123456789abcdef""#
         ),
         (#""float""#, "0.10000000149011612", "0.1"), (#""float""#, "3.14159265359", "3.1415927"),
         (#"["float","double"]"#, "0.1", #"{"double":0.1}"#),
@@ -59,6 +65,40 @@ struct AvroValueTests {
 
     @Test func `a big-decimal is its integer's bytes and its scale`() throws {
         #expect(try avro(bigDecimal).encode("1.50") == [8, 4, 0, 150, 4])
+        #expect(try avro(bigDecimal).encode("1.2e4") == [6, 2, 12, 5])
+    }
+
+    /// What follows `"type":` in a field.
+    @Test(arguments: [
+        #"{"type":"bytes",\#(connect)}"#, #"{"type":"fixed","name":"F","size":5,\#(connect)}"#,
+        #""bytes",\#(connect)"#, #""bytes","logicalType":"decimal""#,
+        #"["null","bytes"],"logicalType":"decimal""#, fixed(5, "big-decimal"),
+        #"{"type":"fixed","name":"F","size":5},"logicalType":"decimal""#,
+    ])
+    func `a typed number is refused for every spelling of a decimal`(type: String) throws {
+        let schema = try avro(
+            avroRecord(#"{"name":"f","type":\#(type)},{"name":"g","type":"bytes"}"#)
+        )
+        func record(_ value: String) -> String { #"{"f":\#(value),"g":"12.50"}"# }
+        for typed in ["12.50", "-1e10", "+1,25", "5 EUR"] {
+            #expect(refusal { try schema.encode(record("\"\(typed)\"")) }?.place == "/f")
+        }
+        for value in [#"{"hex":"31322e3530"}"#, #""0Abcd""#] {
+            let payload = try schema.encode(record(value))
+            let printed = try schema.decode(payload[...]).json
+            #expect(try printed.contains(value) && schema.encode(printed) == payload)
+        }
+    }
+
+    @Test(arguments: [
+        (fixed(16, "uuid"), #""0123456789abcdef""#), (fixed(12, "duration"), #""abcdefghijkl""#),
+        (bigDecimal, #""\nabcde\n""#),
+        (fixed(20, "decimal", #","precision":47"#), #""!bcdefghijklmnopqrst""#),
+    ])
+    func `bytes that release 0.3.0 printed as a string stay one`(type: String, json: String) throws
+    {
+        let schema = try avro(type)
+        #expect(try schema.decode(schema.encode(json)[...]).json == json)
     }
 
     @Test func `a decimal's default that looks like a number is not filled in`() throws {

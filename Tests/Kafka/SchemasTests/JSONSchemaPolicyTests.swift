@@ -58,6 +58,10 @@ struct JSONSchemaPolicyTests {
             "{'anyOf':[{'properties':{'a':\(text)}}]}", "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL /a"
         ),
         (text, "{'type':'number','connect.type':'bytes'}", "TYPE_CHANGED /"),
+        (
+            "{'type':'string','connect.type':'bytes'}", "{'type':'number','connect.type':'bytes'}",
+            "TYPE_CHANGED /"
+        ),
     ])
     func `the lenient policy refuses other changes`(
         old: String,
@@ -82,10 +86,6 @@ struct JSONSchemaPolicyTests {
         (
             "{'oneOf':[{'maximum':1},{'minimum':5}]}", "{'oneOf':[{'maximum':6},{'minimum':5}]}",
             "ONE_OF_MAY_OVERLAP /", "5"
-        ),
-        (
-            "{'type':'string','connect.type':'bytes'}", "{'type':'number','connect.type':'bytes'}",
-            "TYPE_CHANGED /", "'AA=='"
         ),
         (
             "{'properties':{'a':{}},\(closed)}",

@@ -57,18 +57,33 @@ struct ProtobufIndexTests {
             syntax = "proto3";
 
             message M {
-              map<string, string> labels = 1 [json_name = "\\303\\251"];
+              map<string, string> labels = 1 [json_name = "\\303\\251", (f) = -0];
 
               message A {
               }
             }
 
+            extend .google.protobuf.FieldOptions {
+              float f = 5000;
+            }
+
             """
         let schema = try Schema(.protobuf, text: stored)
-        for text in [stored, schema.text, schema.normalizedText] {
+        for text in [
+            stored, schema.text, schema.normalizedText, String(stored.dropLast()),
+            stored.replacing("\n", with: "\r\n"),
+        ] {
             #expect(try index(of: "M.A", in: text) == 1)
         }
         #expect(schema.ambiguousMessages == ["M.A"])
+        for text in [
+            try #require(schema.textOfNewVersion), stored + "// A comment.\n",
+            stored.replacing("  ", with: "    "), stored.replacing("\n\n", with: "\n"),
+            stored.replacing("string>", with: "A>"),
+        ] {
+            #expect(try index(of: "M.A", in: text) == 0)
+        }
+        #expect(inline.textOfNewVersion == nil && writtenOut.textOfNewVersion == nil)
     }
 
     @Test func `indexes with two meanings name both, and the one that fits first`() throws {
@@ -166,6 +181,41 @@ struct ProtobufDialectTests {
         #expect(schema.text.contains(#"[default = "0"]"#))
     }
 
+    @Test(arguments: [
+        ("message M { optional int64 bytes = 1 [default = 0]; }", "[default = 0]"),
+        ("message bytes { optional bool default = 1 [default = true]; }", "[default = true]"),
+        ("enum bytes { A = 0; } message M { optional .bytes b = 1 [default = A]; }", "= A]"),
+        ("message M { optional bytes b = 1 [(o).default = 5]; }", "(o).default = 5]"),
+        ("message M { optional bytes bytes = 1 [(o) = { a: 1; }, default = 0]; }", #"= "0""#),
+    ])
+    func `a name that is also a keyword changes no value`(text: String, part: String) throws {
+        #expect(try Schema(.protobuf, text: text).text.contains(part))
+    }
+
+    @Test(arguments: [
+        "enum E { A = 1; }", "enum E { A = 1; } message M { bool a_b = 1; bool ab = 2; }",
+    ])
+    func `what proto3 forbids is served, but refused as new`(body: String) throws {
+        let schema = try proto3(body)
+        #expect(refusal { try schema.validate() }?.reason.contains("must be zero") == true)
+    }
+
+    @Test func `a schema's own option in the package confluent adds no import`() throws {
+        let text = """
+            package confluent; option (own) = 1;
+            extend google.protobuf.FileOptions { optional int32 own = 5000; }
+            """
+        #expect(try !Schema(.protobuf, text: text).text.contains("meta.proto"))
+    }
+
+    @Test func `a misspelled option gets a warning`() throws {
+        let schema = try proto3("message M { repeated int32 a = 1 [pakced = true]; }")
+        #expect(schema.warning?.contains("pakced") == true)
+        #expect(
+            try proto3("message M { int32 a = 1 [debug_redact = true, (x) = 1]; }").warning == nil
+        )
+    }
+
     @Test func `tags are listed and changed by Confluent's paths`() throws {
         let schema = try Schema(
             .protobuf,
@@ -229,6 +279,9 @@ struct ProtobufExactnessTests {
         (#"{"big_n":9223372036854775808}"#, "/big_n"),
         (#"{"next":{"big_n":1,"bigN":null}}"#, "/next"), (#"{"price":"12.50"}"#, "/price"),
         (#"{"price":{"value":"1250","scale":2}}"#, "/price/value"),
+        (#"{"price":{"value":"+125"}}"#, "/price/value"), (#"{"f":1.6777217e7}"#, "/f"),
+        (#"{"price":{"value":"1e10"}}"#, "/price/value"),
+        (#"{"price":{"value":"1E-3"}}"#, "/price/value"),
     ])
     func `a value that would change is refused with its field`(json: String, place: String) {
         #expect(refusal { try schema.encode(json) }?.place == place)
@@ -237,6 +290,8 @@ struct ProtobufExactnessTests {
     @Test func `a decimal whose Base64 looks like a number is printed with its sign`() throws {
         let json = try schema.decode([0, 42, 5, 10, 3, 0xd7, 0x6e, 0x74]).json
         #expect(try schema.encode(json) == [0, 42, 6, 10, 4, 0xff, 0xd7, 0x6e, 0x74])
+        let signed = try schema.decode([0, 42, 5, 10, 3, 0xfb, 0x5d, 0xb9]).json
+        #expect(try schema.encode(signed) == [0, 42, 6, 10, 4, 0xff, 0xfb, 0x5d, 0xb9])
     }
 
     @Test func `fields that the JSON leaves out are counted`() throws {
