@@ -29,6 +29,7 @@ NOT_RUN_COMMANDS = [
     "chronik dev -n 3",
     "echo hello | chronik produce greetings",
     ".venv/bin/python scripts/benchmark cluster",
+    ".venv/bin/python scripts/benchmark-schemas",
     '    --broker "kafka=$KAFKA_ADDRESS" --pids "kafka=$KAFKA_PID"'
     ' --log-dirs "kafka=$KAFKA_LOG_DIR"',
     ".build/release/chronik-bench raft-wire",

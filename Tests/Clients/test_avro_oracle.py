@@ -113,12 +113,17 @@ def test_what_the_library_overlooks_is_compatible_with_a_risk(reader, writer, ri
         *[(["null", "string"], "a"), ({"type": "map", "values": ["null", "int"]}, {"a": 1})],
     ],
 )
-def test_a_default_that_fails_the_librarys_reader_is_incompatible(type, default):
+def test_a_default_that_fails_the_librarys_reader_is_refused_or_a_risk(type, default):
     reader, writer = record("R", ("f", type, {"default": default})), record("R")
     parsed = [avro.schema.parse(json.dumps(side)) for side in (writer, reader)]
     with pytest.raises(avro.errors.InvalidDefaultException):
         avro.io.DatumReader(*parsed).read(avro.io.BinaryDecoder(io.BytesIO()))
-    assert our_verdicts([(reader, writer)]) == [False]
+    # Java's reader, whose verdict is Confluent's, can use all the others.
+    is_usable = type != "string"
+    assert our_verdicts([(reader, writer)]) == [is_usable]
+    if is_usable:
+        (response,) = ask([{"schema": ours(reader), "risksOf": ours(writer)}])
+        assert [found["rule"] for found in response["risks"]] == ["UNUSABLE_DEFAULT"]
 
 
 def payload_of(data):

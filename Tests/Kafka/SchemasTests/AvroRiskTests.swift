@@ -83,9 +83,7 @@ struct AvroRiskTests {
 
     @Test(arguments: [
         (#"{"type":"enum","name":"E","symbols":["A"]}"#, #""Z""#), (#""string""#, "null"),
-        (#"{"type":"fixed","name":"F","size":2}"#, #""a""#), (#""int""#, "1.0"),
-        (#""double""#, #""1.5""#), (#""double""#, #""NaN""#), (#"["int","null"]"#, "null"),
-        (#"{"type":"array","items":["null","int"]}"#, "[1]"),
+        (#"{"type":"fixed","name":"F","size":2}"#, #""a""#),
         (avroRecord(#"{"name":"n","type":"int","default":null}"#, name: "I"), "{}"),
     ])
     func `a default that a reader cannot use is incompatible`(type: String, value: String) throws {
@@ -95,6 +93,17 @@ struct AvroRiskTests {
                 == ["READER_FIELD_MISSING_DEFAULT_VALUE /f"]
         )
         #expect(try reader.problems(reading: reader) == [])
+    }
+
+    @Test(arguments: [
+        (#""int""#, "1.0"), (#""double""#, #""1.5""#), (#""double""#, #""NaN""#),
+        (#"["int","null"]"#, "null"), (#"{"type":"array","items":["null","int"]}"#, "[1]"),
+    ])
+    func `a default that only Java's reader can use is a risk`(type: String, value: String) throws {
+        let reader = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
+        let writer = try avro(avroRecord(""))
+        #expect(try reader.problems(reading: writer) == [])
+        #expect(try reader.risks(reading: writer).map(\.rule) == ["UNUSABLE_DEFAULT"])
     }
 
     @Test func `a field that names two of the writer's is incompatible`() throws {

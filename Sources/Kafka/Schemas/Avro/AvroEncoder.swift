@@ -7,8 +7,14 @@ struct AvroEncoder {
         case document
         /// The specification's form of defaults: no names of branches, and decimals only as bytes.
         case fieldDefault
-        /// A default as both Avro's Java and its Python reader can use it.
-        case readerDefault
+        /// A default as Avro's Java reader uses it, without regard to logical types.
+        case javaDefault
+        /// A default as Apache's Python reader uses it: of a union's first branch, and numbers strictly.
+        case pythonDefault
+
+        func value(ofDefaultOf field: AvroField) -> ExactJSON? {
+            self == .pythonDefault ? field.defaultValue : field.effectiveDefault
+        }
     }
 
     /// How far the values that were written are from their JSON.
@@ -83,7 +89,7 @@ struct AvroEncoder {
         depth: Int,
         _ budget: inout Budget
     ) throws(SchemaError) -> SchemaError? {
-        guard let value = field.defaultValue else { return nil }
+        guard let value = source.value(ofDefaultOf: field) else { return nil }
         var encoder = AvroEncoder(definitions: definitions, budget: budget)
         encoder.fieldMeaning = field.meaning
         defer { budget = encoder.budget }
@@ -108,7 +114,7 @@ struct AvroEncoder {
         case (.boolean, .bool(let flag)): output.append(flag ? 1 : 0)
         case (.string, .string(let text)): try write(counted: text.utf8)
         case (.int, .number(let digits)), (.long, .number(let digits)):
-            guard source != .readerDefault || Int64(digits) != nil else { return false }
+            guard source != .pythonDefault || Int64(digits) != nil else { return false }
             let exact =
                 Int64(digits) ?? DecimalNumber(digits).scaled(by: 0).flatMap { Int64(exactly: $0) }
             guard let exact, type == .long || Int32(exactly: exact) != nil else { return false }
@@ -152,7 +158,7 @@ struct AvroEncoder {
             for (field, given) in zip(fields, values) {
                 fieldMeaning = field.meaning
                 let fallback =
-                    source == .readerDefault ? field.defaultValue : field.effectiveDefault
+                    source.value(ofDefaultOf: field)
                 do throws(SchemaError) {
                     guard let value = given ?? fallback else {
                         throw .data("the field is missing and has no default")
@@ -196,7 +202,7 @@ struct AvroEncoder {
             write(Int64(index))
             return try encode(members[0].value, as: branches[index], from: source, depth: depth + 1)
         }
-        if source == .readerDefault, let first = branches.first {
+        if source == .pythonDefault, let first = branches.first {
             do {
                 write(0)
                 return try encode(json, as: first, from: source, depth: depth)
@@ -249,7 +255,8 @@ struct AvroEncoder {
         _ declared: AvroLogicalType?,
         from source: Source
     ) throws(SchemaError) -> [UInt8] {
-        let logical = source == .readerDefault ? nil : declared ?? fieldMeaning
+        let logical =
+            source == .document || source == .fieldDefault ? declared ?? fieldMeaning : nil
         if let logical, source == .document, let bytes = try bytes(json, meaning: logical) {
             return bytes
         }
@@ -317,7 +324,7 @@ struct AvroEncoder {
         from source: Source
     ) throws(SchemaError) -> Real? {
         guard case .number(let digits) = json else {
-            guard source != .readerDefault else { return nil }
+            guard source != .pythonDefault else { return nil }
             if source == .document { loss = max(loss, .roundedToDouble) }
             switch json.stringValue {
             case "NaN": return Real.nan
@@ -327,6 +334,9 @@ struct AvroEncoder {
             }
         }
         guard let value = Real(digits), value.isFinite else { return nil }
+        if source == .pythonDefault, Int64(digits) != nil {
+            throw .data("write \(digits) as \(digits).0")
+        }
         // Every reader rounds a default.
         guard source == .document else { return value }
         if try Rounding(of: digits, to: value) == .fraction {

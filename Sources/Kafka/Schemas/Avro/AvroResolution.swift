@@ -1,6 +1,6 @@
 /// The specification's "Schema Resolution", asked of every value that the writer allows.
 ///
-/// The verdicts are those of Java's library, except that a default must be one that readers can use.
+/// The verdicts are those of Java's library, except that a default must be one that its reader can use.
 /// Logical types are left to `AvroRisks`.
 struct AvroResolution {
     private struct Pair: Hashable {
@@ -152,7 +152,7 @@ struct AvroResolution {
         guard field.defaultValue != nil else { return .init(rule, missing + "has no default") }
         let fault = try AvroEncoder.fault(
             ofDefaultOf: field,
-            as: .readerDefault,
+            as: .javaDefault,
             in: readers,
             depth: depth,
             &budget

@@ -139,23 +139,20 @@ struct AvroRisks {
         depth: Int
     ) throws(SchemaError) -> [Incompatibility] {
         let missing = "the writer has no field \(excerpt(field.name)), and "
-        let first = if case .union(let branches) = field.type { branches.first } else { field.type }
-        if case .primitive(let type, _, _) = first, type == .float || type == .double,
-            let whole = field.defaultValue?.integerValue
-        {
-            return .init(
-                "UNUSABLE_DEFAULT",
-                missing + "Apache's Python library needs its default written as \(whole).0"
+        let readings: [(AvroEncoder.Source, String)] = [
+            (.fieldDefault, ""), (.pythonDefault, "Apache's Python library fails on its default: "),
+        ]
+        for (source, prefix) in readings {
+            let fault = try AvroEncoder.fault(
+                ofDefaultOf: field,
+                as: source,
+                in: readers,
+                depth: depth,
+                &resolution.budget
             )
+            if let fault { return .init("UNUSABLE_DEFAULT", missing + prefix + "\(fault)") }
         }
-        let fault = try AvroEncoder.fault(
-            ofDefaultOf: field,
-            as: .fieldDefault,
-            in: readers,
-            depth: depth,
-            &resolution.budget
-        )
-        return fault.map { .init("UNUSABLE_DEFAULT", missing + "\($0)") } ?? []
+        return []
     }
 
     /// What the values of a type stand for.
