@@ -94,7 +94,10 @@ def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
         for part in ("key", "value")
         for name in ("schema.validation", "subject.name.strategy")
     ]
-    keys = {"Keys": [*validation, "confluent.schema.validation.context.name"], "Keys without effect": []}
+    keys = {
+        "Keys": [*validation, "confluent.schema.validation.context.name"],
+        "Keys without effect": [],
+    }
     for entry in entries:
         name = entry.split(",")[0].strip(' "')
         name = constants.get(name, name)

@@ -31,8 +31,9 @@ extension ValueType<[String]> {
         placeholder: "NAME,…|none",
         allowed: "names of listeners with commas between, or none",
         parse: { text in
-            let names = text.listItems.map { $0.uppercased() }
-            return names == ["NONE"] ? [] : names.isEmpty ? nil : names
+            let names = text.listItems.compactMap { ListenerAddress.name($0) }
+            guard !names.isEmpty, names.count == text.listItems.count else { return nil }
+            return names == ["NONE"] ? [] : names
         },
         text: { $0.isEmpty ? "none" : $0.joined(separator: ",") },
         plain: { $0.isEmpty ? "none" : $0.joined(separator: ",") },

@@ -27,7 +27,8 @@ import Testing
                 sasl.oauthbearer.expected.audience=kafka
                 schema.registry.addr=\(registry):8081
                 \(more)
-                """
+                """,
+            files: ["/c": "", "/k": "", "/a": "", "/keys": ""]
         )
     }
 
