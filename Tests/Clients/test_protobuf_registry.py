@@ -25,13 +25,26 @@ class Subject:
     def __init__(self, url, name):
         self.url, self.path = url, f"/subjects/{name}"
 
-    def ask(self, path, text=None):
-        body = text and json.dumps({"schemaType": "PROTOBUF", "schema": text}).encode()
+    def send(self, method, path, body=None):
+        data = body and json.dumps(body).encode()
+        request = urllib.request.Request(self.url + path, data, method=method)
         try:
-            with urllib.request.urlopen(self.url + path, body, timeout=30) as response:
+            with urllib.request.urlopen(request, timeout=30) as response:
                 return json.load(response)
         except urllib.error.HTTPError as error:
             return json.load(error)
+
+    def ask(self, path, text=None, **more):
+        body = text and {"schemaType": "PROTOBUF", "schema": text, **more}
+        return self.send("POST" if body else "GET", path, body)
+
+    def store(self, text, number):
+        """Imports the text, which keeps it as an earlier release stored it."""
+        mode = self.path.replace("/subjects/", "/mode/")
+        self.send("PUT", mode, {"mode": "IMPORT"})
+        stored = self.ask(f"{self.path}/versions", text, id=number)["id"]
+        self.send("DELETE", mode)
+        return stored
 
     def register(self, text, query=""):
         return self.ask(f"{self.path}/versions{query}", text)["id"]
@@ -58,13 +71,19 @@ def descriptor(tmp_path):
 
 
 def test_a_descriptor_finds_the_old_id_and_registers_a_text_that_java_counts(subject, descriptor):
-    old = subject.register(MAP_FIRST)
+    old = subject.store(MAP_FIRST, 5000)
     assert subject.text(old) == MAP_FIRST
     for sent in (descriptor(MAP_FIRST), WRITTEN_OUT):
         assert subject.look_up(sent) == old
     new = subject.register(descriptor(MAP_FIRST))
     assert new != old and "message LabelsEntry" in subject.text(new)
     assert (subject.look_up(WRITTEN_OUT), subject.look_up(MAP_FIRST)) == (new, old)
+
+
+def test_a_new_text_in_the_old_layout_says_how_its_indexes_count(subject):
+    text = MAP_FIRST.replace("message M", "message New")
+    served = subject.text(subject.register(text))
+    assert served.startswith(text) and "Message indexes do not count" in served
 
 
 def test_normalizing_keeps_the_count_of_the_client_that_asks_for_it(subject, descriptor):
