@@ -191,7 +191,8 @@ final class PartitionMirror: @unchecked Sendable {
     private func lateHole(in intake: MirrorIntake) -> (offset: Int64, limit: Int64)? {
         guard let removed = intake.firstRemoved, let checkpoint, hasRecords, !isOvertaken,
             let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
-            clock.wallMilliseconds - max(checkpoint.completeAt, source.completeAt) > limit
+            // A clock that was set back does not know how long ago that was.
+            abs(clock.wallMilliseconds - max(checkpoint.completeAt, source.completeAt)) > limit
         else { return nil }
         return (removed, limit)
     }

@@ -162,7 +162,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
     private let id: ReplicaID
     private unowned let cluster: MirrorCluster
     private let disk: SimulatedFileSystem
-    private var platform: SimulatedPlatform?
+    private(set) var platform: SimulatedPlatform?
     private var mirrors: ShardMirrors?
     private var dispatcher: RaftDispatcher?
     private var lives: UInt64 = 0

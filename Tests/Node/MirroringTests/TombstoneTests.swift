@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import Mirroring
 import Platform
+import Simulator
 import Testing
 
 /// A compacted topic that was behind for longer than its source keeps tombstones.
@@ -62,6 +63,12 @@ struct TombstoneTests {
         cluster.source["a"].batches.append(update(of: 1, at: 6, value: nil))
         cluster.state = .mirroring
         try expectVerified(cluster)
+    }
+
+    @Test func `a missed tombstone is found although the clocks were set back`() throws {
+        let cluster = try behind(copied, then: [copied[0], copied[2], .records(at: 5)])
+        for node in cluster.nodes { node.platform?.wallOffsetMilliseconds = -3_000_000 }
+        #expect(try cluster.waitForFailure().kind == .compacted)
     }
 
     @Test(arguments: [false, true])
