@@ -7,7 +7,7 @@ import Platform
 struct ArgumentParser {
     private(set) var path: CommandPath
     private(set) var parsed = ParsedArguments()
-    private(set) var problems: [ArgumentError] = []
+    private(set) var errors: [ArgumentError] = []
     private let root: CommandPath
     private let words: [String]
     private let values: Program.Values
@@ -118,7 +118,7 @@ struct ArgumentParser {
             let (word, previous) = (words[index], index > 0 ? words[index - 1] : "")
             if index == unknownCommandIndex {
                 let names = path.command.subcommands.map(\.name)
-                problems.append(.unknownCommand(word, previous: previous, among: names))
+                errors.append(.unknownCommand(word, previous: previous, among: names))
             } else if takesOptions && word == "--" {
                 takesOptions = false
             } else if takesOptions && Self.isOption(word) {
@@ -128,17 +128,17 @@ struct ArgumentParser {
                     add(positional, spelling: positional.name, word)
                     if [.one, .optional].contains(positional.count) { positionals.removeFirst() }
                 } else {
-                    problems.append(.unexpectedArgument(word, previous: previous))
+                    errors.append(.unexpectedArgument(word, previous: previous))
                 }
             }
             index += 1
         }
         for positional in positionals
         where [.one, .oneOrMore].contains(positional.count) && !parsed.contains(positional) {
-            problems.append(.missingArgument(positional.name))
+            errors.append(.missingArgument(positional.name))
         }
-        if !path.command.subcommands.isEmpty && problems.isEmpty {
-            problems.append(.missingCommand(among: path.command.subcommands.map(\.name)))
+        if !path.command.subcommands.isEmpty && errors.isEmpty {
+            errors.append(.missingCommand(among: path.command.subcommands.map(\.name)))
         }
     }
 
@@ -147,13 +147,13 @@ struct ArgumentParser {
         guard let option = Self.find(name, before: attached ?? operand(after: index), in: options)
         else {
             let owners = root.tree.filter { Self.find(name, in: $0.command.options) != nil }
-            problems.append(problem(of: name, among: options, owners: owners))
+            errors.append(makeError(of: name, among: options, owners: owners))
             let other = Self.find(name, in: owners.flatMap(\.command.options))
             if attached == nil, let other, value(of: other, at: index) != nil { index += 1 }
             return
         }
         if option.form == .flag {
-            if attached != nil { problems.append(.unexpectedValue(option: name)) }
+            if attached != nil { errors.append(.unexpectedValue(option: name)) }
             parsed.entries.append(.init(name: option.name, spelling: name, text: ""))
         } else if let attached {
             // The owner of such an option judges its value: `accepts` only finds it.
@@ -164,12 +164,12 @@ struct ArgumentParser {
         } else if option.form == .optionalValue {
             add(option, spelling: name, "true")
         } else {
-            problems.append(.missingValue(option: name, placeholder: option.placeholder))
+            errors.append(.missingValue(option: name, placeholder: option.placeholder))
         }
     }
 
     /// The command's own options are likelier meant than another command that takes this one.
-    private func problem(
+    private func makeError(
         of name: String,
         among options: [ParameterSpec],
         owners: [CommandPath]
@@ -197,7 +197,7 @@ struct ArgumentParser {
     ) {
         guard !isChecked || parameter.accepts(text) else {
             let shown = parameter.isSecret ? nil : text
-            problems.append(
+            errors.append(
                 .invalidValue(name: spelling, value: shown, expected: parameter.expected)
             )
             return

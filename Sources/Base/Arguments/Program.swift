@@ -47,15 +47,15 @@ package struct Program: Sendable {
 
     /// Reads `words`, which do not include the program's name.
     package func parse(_ words: [String]) throws(UsageError) -> Request {
-        let (request, problems, command) = read(words)
-        if let problem = problems.first { throw UsageError(problem: problem, command: command) }
+        let (request, errors, command) = read(words)
+        if let reason = errors.first { throw UsageError(reason: reason, command: command) }
         return request
     }
 
     /// The same for a program that reports all problems at once; help is given despite them.
     package func read(
         _ words: [String]
-    ) -> (request: Request, problems: [ArgumentError], command: String) {
+    ) -> (request: Request, errors: [ArgumentError], command: String) {
         let parser = ArgumentParser(root, words, values: values)
         let name = parser.path.fullName
         if parser.parsed[Self.help] { return (.print(HelpPage(parser.path).text), [], name) }
@@ -63,7 +63,7 @@ package struct Program: Sendable {
         if let document = parser.parsed[Self.generate] {
             return (.print(text(of: document)), [], name)
         }
-        return (.run(parser.parsed), parser.problems, name)
+        return (.run(parser.parsed), parser.errors, name)
     }
 
     private func text(of document: Document) -> String {

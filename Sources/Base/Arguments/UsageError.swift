@@ -45,9 +45,9 @@ package enum ArgumentError: Error, Equatable, CustomStringConvertible {
 /// The first problem of a command line; later ones often follow from it.
 package struct UsageError: Error, Equatable, CustomStringConvertible {
 
-    package let problem: ArgumentError
+    package let reason: ArgumentError
     /// The command whose help applies, with the program's name.
     package let command: String
 
-    package var description: String { problem.description }
+    package var description: String { reason.description }
 }

@@ -27,7 +27,7 @@ package enum ExactJSON: Sendable {
             json_loadb($0.bindMemory(to: CChar.self).baseAddress, $0.count, Int(flags), &error)
         }
         guard let root else {
-            let problem =
+            let failure =
                 switch json_error_code(&error) {
                 case json_error_duplicate_key: "a repeated key"
                 case json_error_null_byte_in_key: "a zero byte in a key"
@@ -36,7 +36,7 @@ package enum ExactJSON: Sendable {
                 default: "invalid JSON"
                 }
             let place = "line \(max(1, error.line)), column \(max(1, error.column))"
-            throw JSONReader.Failure(reason: "\(problem) at \(place)")
+            throw JSONReader.Failure(reason: "\(failure) at \(place)")
         }
         defer { json_decref(root) }
         self.init(root, numbers: &numbers)

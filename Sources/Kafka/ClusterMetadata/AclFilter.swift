@@ -37,7 +37,7 @@ package struct AclFilter: Sendable {
         host: String?,
         operation: Int8,
         permission: Int8
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         self.resourceType = try Self.optional(resourceType, "resource type")
         if pattern == Self.matchCode {
             name = resourceName.map { .applies(to: $0, bytes: $0.wireBytes) } ?? .exact(nil, nil)
@@ -81,7 +81,7 @@ package struct AclFilter: Sendable {
     private static func optional<Value: RawRepresentable<Int8>>(
         _ code: Int8,
         _ field: String
-    ) throws(MetadataProblem) -> Value? {
+    ) throws(MetadataError) -> Value? {
         if code == anyCode { return nil }
         return try AclBinding.value(code, field) as Value
     }
@@ -97,7 +97,7 @@ extension AclBinding {
         host: String,
         operation: Int8,
         permission: Int8
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         guard let parsed = Principal(principal) else {
             throw .init(
                 .invalidRequest,
@@ -118,7 +118,7 @@ extension AclBinding {
     fileprivate static func value<Value: RawRepresentable<Int8>>(
         _ code: Int8,
         _ field: String
-    ) throws(MetadataProblem) -> Value {
+    ) throws(MetadataError) -> Value {
         guard let value = Value(rawValue: code) else {
             throw .init(.invalidRequest, "no ACL can have the \(field) \(code)")
         }

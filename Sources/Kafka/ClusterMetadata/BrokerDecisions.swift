@@ -30,16 +30,16 @@ extension MetadataController {
         var after = decided
         after.replay(record)
         return after.brokers == decided.brokers
-            ? Decision(records: [], answer: ()) : decide([record], ())
+            ? Decision(records: [], result: ()) : decide([record], ())
     }
 
     /// A broker's epoch once it is registered.
     ///
-    /// - Throws: ``MetadataProblem`` naming both of what disagrees.
+    /// - Throws: ``MetadataError`` naming both of what disagrees.
     package mutating func register(
         _ broker: BrokerRegistration,
         clusterID: String
-    ) throws(MetadataProblem) -> Decision<Int64> {
+    ) throws(MetadataError) -> Decision<Int64> {
         guard settings.clusterID.isEmpty || clusterID == settings.clusterID else {
             throw .init(
                 .inconsistentClusterId,
@@ -64,7 +64,7 @@ extension MetadataController {
         if let known = decided.broker(broker.id) {
             // The same registration once more, after its outcome was lost.
             if known.registration == broker && !known.isStopping {
-                guard known.isFenced else { return Decision(records: [], answer: known.epoch) }
+                guard known.isFenced else { return Decision(records: [], result: known.epoch) }
                 return decide([known.state(isFenced: false)], known.epoch)
             }
             try checkSuccession(of: known, by: broker)
@@ -85,7 +85,7 @@ extension MetadataController {
     private func checkSuccession(
         of known: MetadataImage.Broker,
         by broker: BrokerRegistration
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         let old = known.registration
         if old.directoryID == .zero { return }
         if old.directoryID == broker.directoryID {
@@ -121,7 +121,7 @@ extension MetadataController {
     package mutating func replaceBroker(
         _ id: Int32,
         directoryID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         let known = try registered(id)
         guard known.registration.directoryID == directoryID else {
             throw .init(
@@ -137,12 +137,12 @@ extension MetadataController {
                     + " \(known.registration.raft); stop it before it is replaced"
             )
         }
-        if known.mayBeReplaced { return Decision(records: [], answer: ()) }
+        if known.mayBeReplaced { return Decision(records: [], result: ()) }
         return decide([.brokerReplacement(id: id, directoryID: directoryID)], ())
     }
 
     /// Takes a broker that is down and has no replicas out of the cluster.
-    package mutating func unregisterBroker(_ id: Int32) throws(MetadataProblem) -> Decision<Void> {
+    package mutating func unregisterBroker(_ id: Int32) throws(MetadataError) -> Decision<Void> {
         let known = try registered(id)
         guard known.isFenced else {
             throw .init(
@@ -156,9 +156,9 @@ extension MetadataController {
 
     // MARK: Liveness, as the metadata's leader sees it
 
-    package mutating func brokerIsSilent(_ id: Int32) -> Decision<Void> {
+    package mutating func brokerTimedOut(_ id: Int32) -> Decision<Void> {
         guard let broker = decided.broker(id), !broker.isFenced else {
-            return Decision(records: [], answer: ())
+            return Decision(records: [], result: ())
         }
         return decide([broker.state(isFenced: true)], ())
     }
@@ -167,7 +167,7 @@ extension MetadataController {
     package mutating func brokerIsBack(_ id: Int32, incarnation: KafkaUUID) -> Decision<Void> {
         guard let broker = decided.broker(id), broker.isFenced,
             broker.registration.incarnation == incarnation
-        else { return Decision(records: [], answer: ()) }
+        else { return Decision(records: [], result: ()) }
         return decide([broker.state(isFenced: false)], ())
     }
 
@@ -175,16 +175,16 @@ extension MetadataController {
     package mutating func brokerIsStopping(
         _ id: Int32,
         epoch: Int64
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         let broker = try registered(id, epoch: epoch)
-        if broker.isStopping { return Decision(records: [], answer: ()) }
+        if broker.isStopping { return Decision(records: [], result: ()) }
         return decide([broker.state(isStopping: true)], ())
     }
 
     func registered(
         _ id: Int32,
         epoch: Int64? = nil
-    ) throws(MetadataProblem) -> MetadataImage.Broker {
+    ) throws(MetadataError) -> MetadataImage.Broker {
         guard let broker = decided.broker(id) else {
             throw .init(.brokerIdNotRegistered, "no broker \(id) is registered")
         }
@@ -212,7 +212,7 @@ extension MetadataController {
     package mutating func allocateProducerIDs(
         to broker: Int32,
         epoch: Int64
-    ) throws(MetadataProblem) -> Decision<Range<Int64>> {
+    ) throws(MetadataError) -> Decision<Range<Int64>> {
         _ = try registered(broker, epoch: epoch)
         guard decided.nextProducerID <= Int64.max - Self.producerIDBlock else {
             throw .init(.unknownServerError, "no producer ids are left")
@@ -221,7 +221,7 @@ extension MetadataController {
     }
 }
 
-extension MetadataProblem {
+extension MetadataError {
     /// Whether a node that registers is refused for what it is, and will be however often it asks.
     ///
     /// Everything else passes: no leader, no majority, a leader whose disk is full.
@@ -237,7 +237,7 @@ extension MetadataProblem {
 
 extension MetadataImage {
     /// Throws the number of replicas if the broker has any.
-    package func checkWithoutReplicas(_ id: Int32) throws(MetadataProblem) {
+    package func checkWithoutReplicas(_ id: Int32) throws(MetadataError) {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .removedWithReplicas { return }
         #endif

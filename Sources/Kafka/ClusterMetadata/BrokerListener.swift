@@ -93,7 +93,7 @@ package struct BrokerListeners: Sendable, Equatable {
 }
 
 extension MetadataController {
-    mutating func register(_ given: BrokerListeners) throws(MetadataProblem) -> Decision<Void> {
+    mutating func register(_ given: BrokerListeners) throws(MetadataError) -> Decision<Void> {
         guard decided.featureLevel >= .level2 else {
             throw .init(
                 .invalidRequest,

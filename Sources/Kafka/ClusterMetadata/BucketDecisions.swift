@@ -3,7 +3,7 @@ import KafkaWire
 
 /// The claim to the object store's prefix, and the metadata's part of a restore.
 extension MetadataController {
-    mutating func handle(_ command: BucketCommand) throws(MetadataProblem) -> Decision<Void> {
+    mutating func handle(_ command: BucketCommand) throws(MetadataError) -> Decision<Void> {
         guard decided.featureLevel >= .level2 else {
             throw .init(
                 .invalidRequest,
@@ -34,7 +34,7 @@ extension MetadataController {
     }
 
     /// Why a request must wait: it could take the place of something that is yet to be restored.
-    func refusalDuringRestore(of request: MetadataCommand.Request) -> MetadataProblem? {
+    func refusalDuringRestore(of request: MetadataCommand.Request) -> MetadataError? {
         guard decided.restore?.stage == .metadata else { return nil }
         switch request {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
@@ -47,7 +47,7 @@ extension MetadataController {
         }
     }
 
-    private func currentRestore() throws(MetadataProblem) -> ClusterRestore {
+    private func currentRestore() throws(MetadataError) -> ClusterRestore {
         guard let restore = decided.restore else {
             throw .init(.invalidRequest, "the cluster is not being restored")
         }
@@ -59,7 +59,7 @@ extension MetadataController {
     private mutating func begin(
         _ restore: ClusterRestore,
         claim: BucketClaim
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         if let begun = decided.restore {
             guard begun.point != restore.point else { return decide([], ()) }
             throw .init(
@@ -90,7 +90,7 @@ extension MetadataController {
 
     private mutating func restoreConfigs(
         _ records: [MetadataRecord]
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard try currentRestore().stage == .metadata else { return decide([], ()) }
         var missing: [MetadataRecord] = []
         for record in records {
@@ -114,7 +114,7 @@ extension MetadataController {
 
     private mutating func restoreTopics(
         _ topics: [MetadataCommand.TopicCreation]
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         var restore = try currentRestore()
         guard restore.stage == .metadata else { return decide([], ()) }
         // A refusal must leave nothing decided.
@@ -136,7 +136,7 @@ extension MetadataController {
         self = preview
         restore.endGroupID = decided.nextGroupID
         // In one batch, so that no node starts such a partition as an ordinary one.
-        return Decision(records: decide([.restore(restore)], ()).records + records, answer: ())
+        return Decision(records: decide([.restore(restore)], ()).records + records, result: ())
     }
 }
 

@@ -46,8 +46,8 @@ package struct ClientMetricsSubscription: Sendable {
     private var patterns: [Selector: Pattern] = [:]
 
     /// Compiles the patterns of stored values.
-    package init(_ configs: [String: String]) throws(MetadataProblem) {
-        func list(_ key: ConfigurationKey) throws(MetadataProblem) -> [String] {
+    package init(_ configs: [String: String]) throws(MetadataError) {
+        func list(_ key: ConfigurationKey) throws(MetadataError) -> [String] {
             let text = configs[key.name] ?? ""
             guard text.utf8.count <= Self.maxValueBytes else {
                 throw .init(
@@ -63,7 +63,7 @@ package struct ClientMetricsSubscription: Sendable {
         for element in try list(Self.matchKey) { try addPattern(element) }
     }
 
-    private mutating func addPattern(_ element: String) throws(MetadataProblem) {
+    private mutating func addPattern(_ element: String) throws(MetadataError) {
         let parts = element.utf8.split(separator: UInt8(ascii: "="), maxSplits: 1)
             .map(ConfigurationValueType.trimmed)
         guard parts.count == 2, let selector = Selector(rawValue: parts[0]) else {
@@ -93,7 +93,7 @@ package struct ClientMetricsSubscription: Sendable {
         patterns.allSatisfy { $1.matchesWhole(property($0)) }
     }
 
-    static func key(_ name: String) throws(MetadataProblem) -> ConfigurationKey {
+    static func key(_ name: String) throws(MetadataError) -> ConfigurationKey {
         guard let key = keys.first(where: { $0.name == name }) else {
             throw .init(
                 .invalidRequest,

@@ -12,9 +12,9 @@ extension MetadataController {
     package mutating func handle(
         _ command: MetadataCommand,
         at time: Int64 = 0
-    ) -> Decision<MetadataAnswer> {
+    ) -> Decision<MetadataResult> {
         if let refusal = refusalDuringRestore(of: command.request) {
-            return Decision(records: [], answer: .refused(refusal.outcome))
+            return Decision(records: [], result: .refused(refusal.outcome))
         }
         origin = Origin(principal: command.principal, host: command.host, time: time)
         let before = decided
@@ -28,16 +28,16 @@ extension MetadataController {
         return decision
     }
 
-    private mutating func carryOut(_ command: MetadataCommand) -> Decision<MetadataAnswer> {
+    private mutating func carryOut(_ command: MetadataCommand) -> Decision<MetadataResult> {
         switch command.request {
         case .createTopics(let topics, let validateOnly):
             create(topics, validateOnly: validateOnly)
         case .deleteTopics(let ids):
-            each(ids) { (controller, id) throws(MetadataProblem) in
+            each(ids) { (controller, id) throws(MetadataError) in
                 try controller.delete(id, isRetry: command.isRetry)
             }
         case .createPartitions(let growths, let validateOnly):
-            each(growths) { (controller, growth) throws(MetadataProblem) in
+            each(growths) { (controller, growth) throws(MetadataError) in
                 try controller.grow(
                     growth,
                     validateOnly: validateOnly,
@@ -45,7 +45,7 @@ extension MetadataController {
                 )
             }
         case .alterTopicConfigs(let topic, let changes, let validateOnly):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.alterTopicConfigs(
                     topic,
                     changes.map { ($0.key, $0.change) },
@@ -53,14 +53,14 @@ extension MetadataController {
                 )
             }
         case .alterBrokerConfigs(let changes, let validateOnly):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.alterBrokerConfigs(
                     changes.map { ($0.key, $0.change) },
                     validateOnly: validateOnly
                 )
             }
         case .alterEntityConfigs(let entity, let changes, let validateOnly):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.alterConfigs(
                     of: entity,
                     changes.map { ($0.key, $0.change) },
@@ -68,14 +68,14 @@ extension MetadataController {
                 )
             }
         case .reportMembers(let reports):
-            each(reports) { (controller, report) throws(MetadataProblem) in
+            each(reports) { (controller, report) throws(MetadataError) in
                 try controller.groupHasMembers(report)
             }
         case .survivors(let steps):
-            each(steps) { (controller, step) throws(MetadataProblem) in try controller.handle(step)
+            each(steps) { (controller, step) throws(MetadataError) in try controller.handle(step)
             }
         case .reassign(let reassignments):
-            each(reassignments) { (controller, asked) throws(MetadataProblem) in
+            each(reassignments) { (controller, asked) throws(MetadataError) in
                 try controller.reassign(
                     asked.topic,
                     asked.partition,
@@ -84,11 +84,11 @@ extension MetadataController {
                 )
             }
         case .registerListeners(let listeners):
-            one { (controller) throws(MetadataProblem) in try controller.register(listeners) }
+            one { (controller) throws(MetadataError) in try controller.register(listeners) }
         case .bucket(let command):
-            one { (controller) throws(MetadataProblem) in try controller.handle(command) }
+            one { (controller) throws(MetadataError) in try controller.handle(command) }
         case .setBrokerStatus(let id, let status):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.setStatus(of: id, to: status)
             }
         case .link(let change): handle(change)
@@ -100,44 +100,44 @@ extension MetadataController {
         }
     }
 
-    private mutating func handleBroker(_ command: MetadataCommand) -> Decision<MetadataAnswer> {
+    private mutating func handleBroker(_ command: MetadataCommand) -> Decision<MetadataResult> {
         switch command.request {
         case .registerBroker(let registration, let clusterID):
-            answer { (controller) throws(MetadataProblem) in
+            result { (controller) throws(MetadataError) in
                 let decision = try controller.register(registration, clusterID: clusterID)
                 return Decision(
                     records: decision.records,
-                    answer: .brokerEpoch(decision.answer)
+                    result: .brokerEpoch(decision.result)
                 )
             }
         case .stopBroker(let id, let epoch):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.brokerIsStopping(id, epoch: epoch)
             }
         case .replaceBroker(let id, let directoryID):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.replaceBroker(id, directoryID: directoryID)
             }
         case .unregisterBroker(let id):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 if command.isRetry && controller.decided.broker(id) == nil {
-                    return Decision(records: [], answer: ())
+                    return Decision(records: [], result: ())
                 }
                 return try controller.unregisterBroker(id)
             }
         case .allocateProducerIDs(let broker, let epoch):
-            answer { (controller) throws(MetadataProblem) in
+            result { (controller) throws(MetadataError) in
                 let decision = try controller.allocateProducerIDs(to: broker, epoch: epoch)
                 return Decision(
                     records: decision.records,
-                    answer: .producerIDs(
-                        first: decision.answer.lowerBound,
-                        count: Int64(decision.answer.count)
+                    result: .producerIDs(
+                        first: decision.result.lowerBound,
+                        count: Int64(decision.result.count)
                     )
                 )
             }
         case .reportLeaderships(let broker, let epoch, let reports):
-            one { (controller) throws(MetadataProblem) in
+            one { (controller) throws(MetadataError) in
                 try controller.reportLeaderships(reports, by: broker, epoch: epoch)
             }
         default: preconditionFailure("\(command) is not of a broker")
@@ -149,9 +149,9 @@ extension MetadataController {
     private mutating func create(
         _ topics: [MetadataCommand.TopicCreation],
         validateOnly: Bool
-    ) -> Decision<MetadataAnswer> {
+    ) -> Decision<MetadataResult> {
         var records: [MetadataRecord] = []
-        var outcomes: [MetadataAnswer.TopicOutcome] = []
+        var outcomes: [MetadataResult.TopicOutcome] = []
         for asked in topics {
             do {
                 let topic = NewTopic(
@@ -163,7 +163,7 @@ extension MetadataController {
                 )
                 let decision = try createTopic(topic, id: asked.id, validateOnly: validateOnly)
                 records += decision.records
-                let made = decision.answer
+                let made = decision.result
                 outcomes.append(
                     .init(
                         .done,
@@ -178,16 +178,16 @@ extension MetadataController {
                 outcomes.append(.init(error.outcome))
             }
         }
-        return Decision(records: records, answer: .topics(outcomes))
+        return Decision(records: records, result: .topics(outcomes))
     }
 
     private mutating func delete(
         _ id: KafkaUUID,
         isRetry: Bool
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         if let topic = decided.topic(id) { return try deleteTopic(topic) }
         if isRetry, decided.removedTopics.contains(id) || decided.storedTopic(id) != nil {
-            return Decision(records: [], answer: ())
+            return Decision(records: [], result: ())
         }
         throw .init(.unknownTopicId, "there is no topic with the id \(id)")
     }
@@ -196,7 +196,7 @@ extension MetadataController {
         _ growth: MetadataCommand.PartitionGrowth,
         validateOnly: Bool,
         isRetry: Bool
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard decided.topic(growth.topic)?.isReadOnly != true else {
             throw .init(
                 .policyViolation,
@@ -204,7 +204,7 @@ extension MetadataController {
             )
         }
         if isRetry && decided.topic(growth.topic)?.partitions.count == Int(growth.count) {
-            return Decision(records: [], answer: ())
+            return Decision(records: [], result: ())
         }
         return try addPartitions(
             to: growth.topic,
@@ -216,30 +216,30 @@ extension MetadataController {
 
     // MARK: Answers
 
-    mutating func answer(
-        _ decide: (inout Self) throws(MetadataProblem) -> Decision<MetadataAnswer>
-    ) -> Decision<MetadataAnswer> {
+    mutating func result(
+        _ decide: (inout Self) throws(MetadataError) -> Decision<MetadataResult>
+    ) -> Decision<MetadataResult> {
         do {
             return try decide(&self)
         } catch {
-            return Decision(records: [], answer: .refused(error.outcome))
+            return Decision(records: [], result: .refused(error.outcome))
         }
     }
 
     mutating func one(
-        _ decide: (inout Self) throws(MetadataProblem) -> Decision<Void>
-    ) -> Decision<MetadataAnswer> {
-        answer { (controller) throws(MetadataProblem) in
-            Decision(records: try decide(&controller).records, answer: .outcomes([.done]))
+        _ decide: (inout Self) throws(MetadataError) -> Decision<Void>
+    ) -> Decision<MetadataResult> {
+        result { (controller) throws(MetadataError) in
+            Decision(records: try decide(&controller).records, result: .outcomes([.done]))
         }
     }
 
     mutating func each<Item>(
         _ items: [Item],
-        _ decide: (inout Self, Item) throws(MetadataProblem) -> Decision<Void>
-    ) -> Decision<MetadataAnswer> {
+        _ decide: (inout Self, Item) throws(MetadataError) -> Decision<Void>
+    ) -> Decision<MetadataResult> {
         var records: [MetadataRecord] = []
-        var outcomes: [MetadataAnswer.Outcome] = []
+        var outcomes: [MetadataResult.Outcome] = []
         for item in items {
             do {
                 records += try decide(&self, item).records
@@ -248,6 +248,6 @@ extension MetadataController {
                 outcomes.append(error.outcome)
             }
         }
-        return Decision(records: records, answer: .outcomes(outcomes))
+        return Decision(records: records, result: .outcomes(outcomes))
     }
 }

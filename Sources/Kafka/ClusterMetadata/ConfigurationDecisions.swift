@@ -17,7 +17,7 @@ extension MetadataController {
     func overrides(
         of topic: String,
         from configs: [(key: String, value: String?)]
-    ) throws(MetadataProblem) -> [String: String] {
+    ) throws(MetadataError) -> [String: String] {
         var overrides: [String: String] = [:]
         for (key, value) in configs.reversed() {
             guard let value else {
@@ -36,7 +36,7 @@ extension MetadataController {
         _ name: String,
         _ changes: [(key: String, change: ConfigChange)],
         validateOnly: Bool
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard !name.isEmpty else {
             throw .init(.invalidRequest, "topics have no default resource; name a topic")
         }
@@ -63,14 +63,14 @@ extension MetadataController {
         try checkCompactionLags(topic: configs, broker: decided.brokerConfigs)
         try checkTiering(of: name, from: topic.configs, to: configs)
         try TopicWriteCaching.check(configs, of: name)
-        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+        return validateOnly ? Decision(records: [], result: ()) : decide(records, ())
     }
 
     /// Changes the defaults of all brokers.
     package mutating func alterBrokerConfigs(
         _ changes: [(key: String, change: ConfigChange)],
         validateOnly: Bool
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         var configs = decided.brokerConfigs
         let changed = try apply(changes, to: &configs, badValue: .invalidRequest, Self.brokerKey)
         try checkBroker(configs, changed: changed)
@@ -78,14 +78,14 @@ extension MetadataController {
             try DynamicSetting.checkReachable(with: own.merging(configs) { own, _ in own })
         }
         let records = changed.map { MetadataRecord.brokerConfig(key: $0, value: configs[$0]) }
-        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+        return validateOnly ? Decision(records: [], result: ()) : decide(records, ())
     }
 
     package mutating func alterConfigs(
         of entity: ConfigEntity,
         _ changes: [(key: String, change: ConfigChange)],
         validateOnly: Bool
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         if let refusal = entity.refusal(at: decided.featureLevel) { throw refusal }
         let records: [MetadataRecord]
         switch entity {
@@ -93,13 +93,13 @@ extension MetadataController {
         case .group(let id): records = try configRecords(ofGroup: id, changes)
         case .clientMetrics(let name): records = try configRecords(ofSubscription: name, changes)
         }
-        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+        return validateOnly ? Decision(records: [], result: ()) : decide(records, ())
     }
 
     private func configRecords(
         ofBroker id: Int32,
         _ changes: [(key: String, change: ConfigChange)]
-    ) throws(MetadataProblem) -> [MetadataRecord] {
+    ) throws(MetadataError) -> [MetadataRecord] {
         guard decided.broker(id) != nil else {
             throw .init(.invalidRequest, "there is no broker \(id)")
         }
@@ -129,7 +129,7 @@ extension MetadataController {
     private func configRecords(
         ofGroup id: String,
         _ changes: [(key: String, change: ConfigChange)]
-    ) throws(MetadataProblem) -> [MetadataRecord] {
+    ) throws(MetadataError) -> [MetadataRecord] {
         let maxBytes = GroupConfigurationKey.maxGroupIDBytes
         guard (1...maxBytes).contains(id.wireByteCount) else {
             throw .init(
@@ -167,7 +167,7 @@ extension MetadataController {
     private func configRecords(
         ofSubscription name: String,
         _ changes: [(key: String, change: ConfigChange)]
-    ) throws(MetadataProblem) -> [MetadataRecord] {
+    ) throws(MetadataError) -> [MetadataRecord] {
         typealias Subscription = ClientMetricsSubscription
         guard (1...Subscription.maxNameBytes).contains(name.wireByteCount) else {
             throw .init(
@@ -191,8 +191,7 @@ extension MetadataController {
     }
 
     /// The rules for a broker's dynamic values beyond their types.
-    private func checkBroker(_ configs: [String: String], changed: [String]) throws(MetadataProblem)
-    {
+    private func checkBroker(_ configs: [String: String], changed: [String]) throws(MetadataError) {
         let level = decided.featureLevel
         for name in changed {
             guard let value = configs[name] else { continue }
@@ -224,8 +223,8 @@ extension MetadataController {
         _ changes: [(key: String, change: ConfigChange)],
         to configs: inout [String: String],
         badValue code: ErrorCode,
-        _ definition: (String) throws(MetadataProblem) -> ConfigurationKey
-    ) throws(MetadataProblem) -> [String] {
+        _ definition: (String) throws(MetadataError) -> ConfigurationKey
+    ) throws(MetadataError) -> [String] {
         var keys: [String] = []
         for (key, change) in changes {
             let old = configs[key]
@@ -242,7 +241,7 @@ extension MetadataController {
     }
 
     /// Kafka answers a bad key or value of a broker with `INVALID_REQUEST`, unlike a topic's.
-    private static func brokerKey(_ name: String) throws(MetadataProblem) -> ConfigurationKey {
+    private static func brokerKey(_ name: String) throws(MetadataError) -> ConfigurationKey {
         guard let key = BrokerConfigurationKeys.all.first(where: { $0.brokerKey == name }) else {
             throw .init(
                 .invalidRequest,
@@ -253,7 +252,7 @@ extension MetadataController {
         return key
     }
 
-    private static func groupKey(_ name: String) throws(MetadataProblem) -> ConfigurationKey {
+    private static func groupKey(_ name: String) throws(MetadataError) -> ConfigurationKey {
         let keys = GroupConfigurationKey.all.map(\.definition)
         guard let key = keys.first(where: { $0.name == name }) else {
             throw .init(
@@ -265,7 +264,7 @@ extension MetadataController {
         return key
     }
 
-    private static func topicKey(_ name: String) throws(MetadataProblem) -> TopicConfigurationKey {
+    private static func topicKey(_ name: String) throws(MetadataError) -> TopicConfigurationKey {
         guard let key = TopicConfigurationKey.named(name) else {
             throw .init(.invalidConfig, "unknown topic configuration \(name.quotedInput)")
         }
@@ -277,7 +276,7 @@ extension MetadataController {
         _ change: ConfigChange,
         old: String?,
         badValue code: ErrorCode = .invalidConfig
-    ) throws(MetadataProblem) -> String? {
+    ) throws(MetadataError) -> String? {
         let value: String
         switch change {
         case .set(let new): value = new
@@ -308,7 +307,7 @@ extension MetadataController {
         of topic: String,
         from old: [String: String]?,
         to new: [String: String]
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         try TopicTiering.Change(
             topic: topic,
             old: old,
@@ -323,7 +322,7 @@ extension MetadataController {
         topic: [String: String],
         broker: [String: String],
         or code: ErrorCode = .invalidConfig
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         let lookup = ConfigurationLookup(
             topic: topic,
             dynamicBroker: broker,

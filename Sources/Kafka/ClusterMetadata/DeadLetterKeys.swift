@@ -35,7 +35,7 @@ package enum DeadLetterKeys {
         ConfigurationKey(name, type, defaultValue, broker: name, documentation)
     }
 
-    static func checkTarget(_ topic: String, in image: MetadataImage) throws(MetadataProblem) {
+    static func checkTarget(_ topic: String, in image: MetadataImage) throws(MetadataError) {
         let subject =
             "\(GroupConfigurationKey.deadLetterTopic.definition.name) is \(topic.quotedInput)"
         do {

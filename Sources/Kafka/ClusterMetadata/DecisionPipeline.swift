@@ -23,10 +23,10 @@ package struct DecisionPipeline: Sendable {
     /// A decision that counts once its ticket is settled.
     ///
     /// One without records waits too: it may rest on records that come to nothing.
-    package struct Pending<Answer> {
+    package struct Pending<Value> {
         package let ticket: Ticket
         package let records: [MetadataRecord]
-        package let result: Result<Answer, MetadataProblem>
+        package let result: Result<Value, MetadataError>
         fileprivate let before: MetadataImage
         fileprivate let positionBefore: UInt64
     }
@@ -92,9 +92,9 @@ package struct DecisionPipeline: Sendable {
     /// decision is made, or to be withdrawn.
     ///
     /// - Throws: When this node does not lead, or has too much under way.
-    package mutating func decide<Answer>(
-        _ decide: (inout MetadataController) throws(MetadataProblem) -> Decision<Answer>
-    ) throws(MetadataProblem) -> Pending<Answer> {
+    package mutating func decide<Value>(
+        _ decide: (inout MetadataController) throws(MetadataError) -> Decision<Value>
+    ) throws(MetadataError) -> Pending<Value> {
         guard let term else {
             throw .init(.notController, "this node does not lead the metadata")
         }
@@ -107,11 +107,11 @@ package struct DecisionPipeline: Sendable {
         let before = controller.decided
         let positionBefore = decidedPosition
         var records: [MetadataRecord] = []
-        let result: Result<Answer, MetadataProblem>
+        let result: Result<Value, MetadataError>
         do {
             let decision = try decide(&controller)
             records = decision.records
-            result = .success(decision.answer)
+            result = .success(decision.result)
         } catch {
             result = .failure(error)
         }
@@ -126,7 +126,7 @@ package struct DecisionPipeline: Sendable {
     }
 
     /// Takes back the decision made last: the log did not take its records.
-    package mutating func withdraw<Answer>(_ pending: Pending<Answer>) {
+    package mutating func withdraw<Value>(_ pending: Pending<Value>) {
         guard pending.ticket.term == term else { return }
         precondition(
             pending.ticket.position == decidedPosition,
@@ -159,4 +159,4 @@ package struct DecisionPipeline: Sendable {
     }
 }
 
-extension DecisionPipeline.Pending: Sendable where Answer: Sendable {}
+extension DecisionPipeline.Pending: Sendable where Value: Sendable {}

@@ -36,7 +36,7 @@ package enum DynamicSetting: String, CaseIterable, Sendable {
     }
 
     /// Refuses dynamic values that let nobody connect, not even to take them back.
-    static func checkReachable(with configs: [String: String]) throws(MetadataProblem) {
+    static func checkReachable(with configs: [String: String]) throws(MetadataError) {
         guard configs[maxConnectionsPerAddress.rawValue] == "0" else { return }
         let limits = configs[addressLimits.rawValue].flatMap(ConfigurationValueType.limitsByAddress)
         guard !(limits ?? [:]).values.contains(where: { $0 > 0 }) else { return }

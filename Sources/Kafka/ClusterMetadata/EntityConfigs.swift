@@ -8,7 +8,7 @@ package enum ConfigEntity: Sendable, Hashable {
     case clientMetrics(String)
 
     /// Why it can have no configuration at this level, if so.
-    package func refusal(at level: FeatureLevel) -> MetadataProblem? {
+    package func refusal(at level: FeatureLevel) -> MetadataError? {
         let needed: FeatureLevel = if case .clientMetrics = self { .level3 } else { .level2 }
         guard level < needed else { return nil }
         let subject =
@@ -19,7 +19,7 @@ package enum ConfigEntity: Sendable, Hashable {
             case .group: "a group's configuration"
             case .clientMetrics: "a client metrics subscription"
             }
-        return MetadataProblem(.invalidRequest, subject, needs: needed, at: level)
+        return MetadataError(.invalidRequest, subject, needs: needed, at: level)
     }
 }
 

@@ -15,7 +15,7 @@ extension MetadataController {
     /// Refuses a node that cannot read what the cluster writes, or that others could not talk to.
     ///
     /// Release 0.1.0 ends on this error code and prints the message.
-    func checkFeatureLevel(of broker: BrokerRegistration) throws(MetadataProblem) {
+    func checkFeatureLevel(of broker: BrokerRegistration) throws(MetadataError) {
         let (supported, finalized) = (broker.supportedLevel, decided.featureLevel)
         guard supported >= finalized else {
             throw .init(.invalidRegistration, finalized.refusal(of: broker.id, supports: supported))

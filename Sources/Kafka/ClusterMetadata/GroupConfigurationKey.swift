@@ -202,7 +202,7 @@ package struct GroupConfigurationKey: Sendable {
         _ text: String,
         in image: MetadataImage,
         staticBroker: [String: String]
-    ) throws(MetadataProblem) -> String {
+    ) throws(MetadataError) -> String {
         let value = try definition.validated(text, at: image.featureLevel)
         try check(value, in: image, staticBroker: staticBroker)
         return value
@@ -214,7 +214,7 @@ package struct GroupConfigurationKey: Sendable {
         of configs: [String: String],
         in image: MetadataImage,
         staticBroker: [String: String]
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         for key in all where changed.contains(key.definition.name) {
             guard let value = configs[key.definition.name] else { continue }
             try key.check(value, in: image, staticBroker: staticBroker)
@@ -235,7 +235,7 @@ package struct GroupConfigurationKey: Sendable {
         _ value: String,
         in image: MetadataImage,
         staticBroker: [String: String]
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         let name = definition.name
         guard image.featureLevel >= level else {
             throw .init(.invalidConfig, name, needs: level, at: image.featureLevel)
@@ -260,7 +260,7 @@ package struct GroupConfigurationKey: Sendable {
         of text: String,
         staticBroker: [String: String],
         or code: ErrorCode = .invalidConfig
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         guard let maximum, let value = Int(text) else { return }
         let (least, most) = (minimum?.value(in: staticBroker) ?? 0, maximum.value(in: staticBroker))
         guard value < least || value > most else { return }

@@ -11,7 +11,7 @@ extension MetadataController {
         _ reports: [GroupLeadership],
         by broker: Int32,
         epoch: Int64
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         _ = try registered(broker, epoch: epoch)
         let news = reports.compactMap { report -> GroupLeadership? in
             guard report.leadership.leader == broker,

@@ -82,14 +82,18 @@ extension MetadataImage.Partition {
             new = ReplicaAssignment(replicas: replicas, renewing: replicas)
         }
         new.revision = assignment.revision &+ 1
-        let founders = source.map { [$0] } ?? []
+        let initialVoters = source.map { [$0] } ?? []
         return Self(
             index: index,
             groupID: groupID,
-            firstReplicas: source == nil ? firstReplicas : founders,
-            founders: founders,
+            firstReplicas: source == nil ? firstReplicas : initialVoters,
+            initialVoters: initialVoters,
             assignment: new,
-            leadership: PartitionLeadership(leader: source ?? -1, epoch: epoch, inSync: founders)
+            leadership: PartitionLeadership(
+                leader: source ?? -1,
+                epoch: epoch,
+                inSync: initialVoters
+            )
         )
     }
 }

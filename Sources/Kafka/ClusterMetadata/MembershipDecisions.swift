@@ -49,9 +49,9 @@ extension MetadataController {
     package mutating func setStatus(
         of id: Int32,
         to status: BrokerStatus
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         let known = try registered(id)
-        if known.status == status { return Decision(records: [], answer: ()) }
+        if known.status == status { return Decision(records: [], result: ()) }
         try decided.checkCanDrain()
         guard known.status != .leaving else {
             throw .init(.invalidRequest, "node \(id) is being removed, which cannot be undone")
@@ -87,7 +87,7 @@ extension MetadataController {
     }
 
     /// Throws if one of the brokers must not get a new replica.
-    func checkNotDraining(_ replicas: [Int32]) throws(MetadataProblem) {
+    func checkNotDraining(_ replicas: [Int32]) throws(MetadataError) {
         guard let id = replicas.first(where: { decided.broker($0)?.isDraining == true }) else {
             return
         }
@@ -99,7 +99,7 @@ extension MetadataController {
 }
 
 extension MetadataImage {
-    package func checkCanDrain() throws(MetadataProblem) {
+    package func checkCanDrain() throws(MetadataError) {
         guard featureLevel < .level2 else { return }
         throw .init(
             .invalidRequest,

@@ -127,7 +127,7 @@ package struct MetadataCommand: Sendable, Equatable {
 }
 
 /// What became of a command.
-package enum MetadataAnswer: Sendable, Equatable {
+package enum MetadataResult: Sendable, Equatable {
     /// One for each topic, partition or group named, in their order; one where there is but one.
     case outcomes([Outcome])
     case topics([TopicOutcome])
@@ -170,6 +170,6 @@ package enum MetadataAnswer: Sendable, Equatable {
     }
 }
 
-extension MetadataProblem {
-    package var outcome: MetadataAnswer.Outcome { .init(code, message) }
+extension MetadataError {
+    package var outcome: MetadataResult.Outcome { .init(code, message) }
 }

@@ -1,17 +1,17 @@
 import KafkaProtocol
 
 /// What a controller decides: records to commit, and what to answer once they are.
-package struct Decision<Answer> {
+package struct Decision<Value> {
     package var records: [MetadataRecord]
-    package var answer: Answer
+    package var result: Value
 
-    package init(records: [MetadataRecord], answer: Answer) {
+    package init(records: [MetadataRecord], result: Value) {
         self.records = records
-        self.answer = answer
+        self.result = result
     }
 }
 
-extension Decision: Sendable where Answer: Sendable {}
+extension Decision: Sendable where Value: Sendable {}
 
 /// Decides what requests change in the cluster's metadata.
 ///
@@ -74,17 +74,17 @@ package struct MetadataController: Sendable {
     /// Forgets decisions that did not come to be committed.
     package mutating func reset(to committed: MetadataImage) { decided = committed }
 
-    mutating func decide<Answer>(
+    mutating func decide<Value>(
         _ records: [MetadataRecord],
-        _ answer: Answer
-    ) -> Decision<Answer> {
+        _ result: Value
+    ) -> Decision<Value> {
         for record in records { decided.replay(record) }
-        return Decision(records: records, answer: answer)
+        return Decision(records: records, result: result)
     }
 }
 
 /// Why a metadata request changes nothing.
-package struct MetadataProblem: Error, Equatable {
+package struct MetadataError: Error, Equatable {
     package let code: ErrorCode
     package let message: String
 

@@ -101,11 +101,11 @@ extension MetadataImage {
         package let firstReplicas: [Int32]
         /// Those of the first members that never left: only they may begin with an empty log as
         /// voters, since they have not voted before.
-        package private(set) var founders: [Int32]
+        package private(set) var initialVoters: [Int32]
         package internal(set) var assignment: ReplicaAssignment {
             didSet {
                 let asked = assignment
-                founders.removeAll {
+                initialVoters.removeAll {
                     !asked.replicas.contains($0) || asked.adding.contains($0)
                         || asked.renewing.contains($0) || asked.rejoining.contains($0)
                 }
@@ -117,7 +117,7 @@ extension MetadataImage {
             self.index = index
             self.groupID = groupID
             firstReplicas = replicas
-            founders = replicas
+            initialVoters = replicas
             assignment = ReplicaAssignment(replicas: replicas)
         }
 
@@ -125,14 +125,14 @@ extension MetadataImage {
             index: Int32,
             groupID: UInt64,
             firstReplicas: [Int32],
-            founders: [Int32],
+            initialVoters: [Int32],
             assignment: ReplicaAssignment,
             leadership: PartitionLeadership
         ) {
             self.index = index
             self.groupID = groupID
             self.firstReplicas = firstReplicas
-            self.founders = founders
+            self.initialVoters = initialVoters
             self.assignment = assignment
             self.leadership = leadership
         }
@@ -142,20 +142,20 @@ extension MetadataImage {
         /// How a broker without files of this partition begins with it.
         package enum Beginning: Sendable, Equatable {
             /// As one of the group's first voters.
-            case founder(voters: [Int32])
+            case initialVoter(voters: [Int32])
             /// Without a vote, until the group's leader has added it.
             ///
             /// What it may have promised before, on this disk or another, was in no later term and
             /// for no later entry: a leader of that term or an earlier one has reported that it left.
-            case joiner(after: Int32, index: UInt64)
+            case addedReplica(after: Int32, index: UInt64)
         }
 
         /// `nil` when it is not to begin: it has no part, or counts as the voter it was still.
         package func beginning(on broker: Int32) -> Beginning? {
             guard assignment.isHosted(on: broker) else { return nil }
-            return founders.contains(broker)
-                ? .founder(voters: firstReplicas)
-                : .joiner(after: max(0, leadership.epoch), index: assignment.settledIndex)
+            return initialVoters.contains(broker)
+                ? .initialVoter(voters: firstReplicas)
+                : .addedReplica(after: max(0, leadership.epoch), index: assignment.settledIndex)
         }
     }
 

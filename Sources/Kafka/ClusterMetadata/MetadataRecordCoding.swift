@@ -390,7 +390,7 @@ extension ByteWriter {
         write(partition.index)
         write(partition.groupID)
         write(brokers: partition.firstReplicas)
-        write(brokers: partition.founders)
+        write(brokers: partition.initialVoters)
         write(partition.assignment)
         write(partition.leadership)
     }
@@ -466,7 +466,7 @@ extension ByteReader {
             index: try read(),
             groupID: try readGroupID(),
             firstReplicas: try readBrokers(),
-            founders: try readBrokers(),
+            initialVoters: try readBrokers(),
             assignment: try readAssignment(hasElection: hasElection),
             leadership: try readLeadership()
         )

@@ -6,8 +6,8 @@ package protocol MetadataStore: Sendable {
     /// Has the leader decide and commit a command; returns once this node's image holds it.
     ///
     /// - Throws: When the outcome is not known: sent again as a retry, the command is done once.
-    func write(_ command: MetadataCommand) async throws(MetadataProblem) -> MetadataAnswer
+    func write(_ command: MetadataCommand) async throws(MetadataError) -> MetadataResult
 
     /// An image that holds everything acknowledged before the call.
-    func linearizableImage() async throws(MetadataProblem) -> MetadataImage
+    func linearizableImage() async throws(MetadataError) -> MetadataImage
 }

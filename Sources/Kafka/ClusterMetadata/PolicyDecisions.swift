@@ -8,7 +8,7 @@ extension MetadataController {
         of node: Int32,
         epoch: Int64,
         members: Int
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         try requirePolicies()
         guard decided.broker(node)?.epoch == epoch else {
             throw .init(.staleBrokerEpoch, "node \(node) has registered again since")
@@ -18,11 +18,11 @@ extension MetadataController {
         if due != decided.policies.cluster {
             records += decide([.policy(.cluster(due))], ()).records
         }
-        return Decision(records: records, answer: ())
+        return Decision(records: records, result: ())
     }
 
     /// A restore adds the saved protections to those that the new nodes have agreed on.
-    func policy(restoring saved: ClusterPolicy) throws(MetadataProblem) -> ClusterPolicy {
+    func policy(restoring saved: ClusterPolicy) throws(MetadataError) -> ClusterPolicy {
         try requirePolicies()
         var policy = decided.policies.cluster
         if !policy.has(.acls) { policy.exemptions = saved.exemptions }
@@ -31,14 +31,14 @@ extension MetadataController {
         return policy
     }
 
-    private func requirePolicies() throws(MetadataProblem) {
+    private func requirePolicies() throws(MetadataError) {
         let level = decided.featureLevel
         guard level < .level3 else { return }
         throw .init(.invalidRequest, "the cluster's policy", needs: .level3, at: level)
     }
 }
 
-extension MetadataProblem {
+extension MetadataError {
     package static let topicDeletionDisabled = Self(
         .topicDeletionDisabled,
         "deleting topics is disabled; set delete.topic.enable=true on every node"

@@ -10,10 +10,10 @@ package enum QuotaKey: String, CaseIterable, Sendable {
     case producerByteRate = "producer_byte_rate"
     case requestPercentage = "request_percentage"
 
-    package init(validating name: String) throws(MetadataProblem) {
+    package init(validating name: String) throws(MetadataError) {
         guard let key = Self(rawValue: name) else {
             let known = Self.allCases.map(\.rawValue).joined(separator: ", ")
-            throw MetadataProblem(
+            throw MetadataError(
                 .invalidRequest,
                 "the quota \(name.quotedInput) is not supported; use one of \(known)"
             )
@@ -32,16 +32,16 @@ package enum QuotaKey: String, CaseIterable, Sendable {
     }
 
     /// Throws unless the cluster can store it at this level.
-    package func require(_ current: FeatureLevel) throws(MetadataProblem) {
+    package func require(_ current: FeatureLevel) throws(MetadataError) {
         guard current < level else { return }
-        throw MetadataProblem(.invalidRequest, rawValue, needs: level, at: current)
+        throw MetadataError(.invalidRequest, rawValue, needs: level, at: current)
     }
 
     /// Kafka's bounds; unlike Kafka it also refuses NaN and infinity.
-    package func validate(_ value: Double) throws(MetadataProblem) {
+    package func validate(_ value: Double) throws(MetadataError) {
         let largest = self == .connectionCreationRate ? Int64(Int32.max) : Int64.max
         guard value > 0, value <= Double(largest) else {
-            throw MetadataProblem(
+            throw MetadataError(
                 .invalidRequest,
                 "\(rawValue) must be greater than 0 and at most \(largest), not \(value)"
             )
@@ -49,7 +49,7 @@ package enum QuotaKey: String, CaseIterable, Sendable {
         let mayBeFraction = self == .requestPercentage || self == .controllerMutationRate
         guard mayBeFraction || value >= 1 && value - value.rounded(.down) <= 1e-6
         else {
-            throw MetadataProblem(
+            throw MetadataError(
                 .invalidRequest,
                 "\(rawValue) must be a whole number, not \(value)"
             )
@@ -93,7 +93,7 @@ package struct QuotaEntity: Hashable, Comparable, Sendable, CustomStringConverti
     }
 
     /// Reads the entity of a request or a record.
-    package init(validating components: [Component]) throws(MetadataProblem) {
+    package init(validating components: [Component]) throws(MetadataError) {
         self.init()
         guard !components.isEmpty else {
             throw Self.invalid("a quota needs a user, a client-id, both, or an ip")
@@ -152,7 +152,7 @@ package struct QuotaEntity: Hashable, Comparable, Sendable, CustomStringConverti
         }
     }
 
-    private static func address(_ name: String?) throws(MetadataProblem) -> Name {
+    private static func address(_ name: String?) throws(MetadataError) -> Name {
         guard let name else { return .default }
         guard let host = ClientIdentity.host(ofAddress: name) else {
             throw invalid("\(name.quotedInput) is not an IP address; host names are not resolved")
@@ -160,8 +160,8 @@ package struct QuotaEntity: Hashable, Comparable, Sendable, CustomStringConverti
         return .named(host)
     }
 
-    private static func invalid(_ message: String) -> MetadataProblem {
-        MetadataProblem(.invalidRequest, message)
+    private static func invalid(_ message: String) -> MetadataError {
+        MetadataError(.invalidRequest, message)
     }
 }
 
@@ -177,18 +177,18 @@ package struct QuotaFilter: Sendable {
     package init(
         validating components: [(type: String, matchType: Int8, match: String?)],
         strict: Bool
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         isStrict = strict
         let types = [QuotaEntity.userType, QuotaEntity.clientIDType, QuotaEntity.ipType]
         for (type, matchType, match) in components {
             guard types.contains(type) else {
-                throw MetadataProblem(
+                throw MetadataError(
                     type.isEmpty ? .invalidRequest : .unsupportedVersion,
                     "the entity type \(type.quotedInput) is unknown; use user, client-id or ip"
                 )
             }
             guard !wanted.contains(where: { $0.type == type }) else {
-                throw MetadataProblem(.invalidRequest, "the filter has more than one \(type)")
+                throw MetadataError(.invalidRequest, "the filter has more than one \(type)")
             }
             switch (matchType, match) {
             case (0, let name?) where type == QuotaEntity.ipType:
@@ -197,14 +197,14 @@ package struct QuotaFilter: Sendable {
             case (1, nil): wanted.append((type, .default))
             case (2, nil): wanted.append((type, nil))
             default:
-                throw MetadataProblem(
+                throw MetadataError(
                     .invalidRequest,
                     "the match type must be 0 with a name, or 1 or 2 without one"
                 )
             }
         }
         guard wanted.count == 1 || !wanted.contains(where: { $0.type == QuotaEntity.ipType }) else {
-            throw MetadataProblem(.invalidRequest, "ip cannot be combined with user or client-id")
+            throw MetadataError(.invalidRequest, "ip cannot be combined with user or client-id")
         }
     }
 

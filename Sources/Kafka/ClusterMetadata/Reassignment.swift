@@ -17,7 +17,7 @@ extension MetadataController {
         _ index: Int32,
         to target: [Int32]?,
         isRetry: Bool = false
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard let topic = decided.topic(name), index >= 0, index < topic.partitions.count else {
             throw .init(
                 .unknownTopicOrPartition,
@@ -33,7 +33,7 @@ extension MetadataController {
             new = old.retargeted(target)
         } else {
             guard old.isReassigning else {
-                if isRetry { return Decision(records: [], answer: ()) }
+                if isRetry { return Decision(records: [], result: ()) }
                 throw .init(
                     .noReassignmentInProgress,
                     "partition \(name)-\(index) is not being reassigned"
@@ -41,14 +41,14 @@ extension MetadataController {
             }
             new = old.retargeted(old.original)
         }
-        guard new != old else { return Decision(records: [], answer: ()) }
+        guard new != old else { return Decision(records: [], result: ()) }
         return decide([.assignment(groupID: partition.groupID, new)], ())
     }
 
     /// Throws if a reassignment that is otherwise valid changes the number of replicas (KIP-860).
     package func checkKeepsReplicationFactor(
         _ asked: MetadataCommand.PartitionReassignment
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         guard let target = asked.replicas, let topic = decided.topic(asked.topic),
             topic.partitions.indices.contains(Int(asked.partition))
         else { return }
@@ -65,7 +65,7 @@ extension MetadataController {
     /// What the leader of a group says of its members, once they have changed.
     package mutating func groupHasMembers(
         _ report: GroupMembersReport
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard let partition = decided.partition(ofGroup: report.groupID) else {
             throw .init(.unknownTopicOrPartition, "no partition has group \(report.groupID)")
         }
@@ -82,10 +82,10 @@ extension MetadataController {
         guard report.revision == partition.assignment.revision,
             report.epoch == partition.leadership.epoch
         else {
-            return Decision(records: [], answer: ())
+            return Decision(records: [], result: ())
         }
         let new = partition.assignment.after(report.members, at: report.commit)
-        guard new != partition.assignment else { return Decision(records: [], answer: ()) }
+        guard new != partition.assignment else { return Decision(records: [], result: ()) }
         return decide([.assignment(groupID: report.groupID, new)], ())
     }
 }

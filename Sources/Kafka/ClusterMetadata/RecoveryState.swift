@@ -84,14 +84,14 @@ extension MetadataController {
     private static let maxRecoveryMoves = 64
 
     /// Only the first call after a recovery takes effect.
-    package mutating func holdPoints(_ points: [String]) -> Decision<MetadataAnswer> {
+    package mutating func holdPoints(_ points: [String]) -> Decision<MetadataResult> {
         let state = decided.recovery
         let record = RecoveryRecord.heldPoints(state.heldPoints + points, awaitsAnother: false)
         return decide(state.awaitsHeldPoint ? [.recovery(record)] : [], .outcomes([]))
     }
 
     /// Adds replicas to the partitions that a recovery has left with too few, as far as there are nodes.
-    package mutating func restoreReplicationFactors() -> Decision<MetadataAnswer> {
+    package mutating func restoreReplicationFactors() -> Decision<MetadataResult> {
         let nodes = decided.brokers.filter { $0.isUsable && !$0.isDraining }
         var records: [MetadataRecord] = []
         var left = Self.maxRecoveryMoves
@@ -115,7 +115,7 @@ extension MetadataController {
             left -= 1
             records += decide([.recovery(.replicationFactor(topicID: topicID, 0))], ()).records
         }
-        return Decision(records: records, answer: .outcomes([]))
+        return Decision(records: records, result: .outcomes([]))
     }
 
     /// Prefers racks with few of the replicas, and then nodes with few replicas.

@@ -30,7 +30,7 @@ package struct ReplicaPlacement {
         in image: MetadataImage,
         nodeID: Int32,
         seed: UInt64
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         self.seed = seed
         self.replicationFactor = replicationFactor
         candidates = image.brokers.filter { !$0.isDraining }.map { broker in

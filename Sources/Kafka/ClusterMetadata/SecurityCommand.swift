@@ -12,7 +12,7 @@ package enum SecurityCommand: Sendable, Equatable {
     case declare(NodePolicy, node: Int32, epoch: Int64, members: Int32)
 
     /// Why there can be no such command at this level, if so.
-    package static func refusal(at level: FeatureLevel) -> MetadataProblem? {
+    package static func refusal(at level: FeatureLevel) -> MetadataError? {
         guard level < .level2 else { return nil }
         return .init(.invalidRequest, "storing users, ACLs and quotas", needs: .level2, at: level)
     }

@@ -3,18 +3,18 @@ import Security
 
 /// Changes of users, ACLs and quotas.
 extension MetadataController {
-    mutating func handle(_ command: SecurityCommand, isRetry: Bool) -> Decision<MetadataAnswer> {
+    mutating func handle(_ command: SecurityCommand, isRetry: Bool) -> Decision<MetadataResult> {
         if let refusal = SecurityCommand.refusal(at: decided.featureLevel) {
-            return Decision(records: [], answer: .refused(refusal.outcome))
+            return Decision(records: [], result: .refused(refusal.outcome))
         }
         switch command {
         case .alter(let changes, validateOnly: false): return alter(changes, isRetry: isRetry)
         case .alter(let changes, validateOnly: true):
             var preview = self
-            return Decision(records: [], answer: preview.alter(changes, isRetry: isRetry).answer)
+            return Decision(records: [], result: preview.alter(changes, isRetry: isRetry).result)
         case .bootstrap(let user, let credentials): return bootstrap(user, credentials)
         case .declare(let policy, let node, let epoch, let members):
-            return one { (controller) throws(MetadataProblem) in
+            return one { (controller) throws(MetadataError) in
                 try controller.declare(policy, of: node, epoch: epoch, members: Int(members))
             }
         }
@@ -27,8 +27,8 @@ extension MetadataController {
     private mutating func alter(
         _ changes: [[SecurityRecord]],
         isRetry: Bool
-    ) -> Decision<MetadataAnswer> {
-        each(changes) { (controller, change) throws(MetadataProblem) in
+    ) -> Decision<MetadataResult> {
+        each(changes) { (controller, change) throws(MetadataError) in
             for record in change { try controller.check(record, isRetry: isRetry) }
             try controller.checkLimits(adding: change)
             return controller.decide(change.map { .security($0) }, ())
@@ -39,10 +39,10 @@ extension MetadataController {
     private mutating func bootstrap(
         _ user: String,
         _ credentials: [ScramCredential]
-    ) -> Decision<MetadataAnswer> {
-        one { (controller) throws(MetadataProblem) in
+    ) -> Decision<MetadataResult> {
+        one { (controller) throws(MetadataError) in
             guard !controller.decided.users.wasBootstrapped(user) else {
-                return Decision(records: [], answer: ())
+                return Decision(records: [], result: ())
             }
             // Whoever held the name before must keep no way to log in as the super user.
             guard credentials.map(\.mechanism) == ScramMechanism.allCases,
@@ -61,7 +61,7 @@ extension MetadataController {
         }
     }
 
-    func check(_ record: SecurityRecord, isRetry: Bool) throws(MetadataProblem) {
+    func check(_ record: SecurityRecord, isRetry: Bool) throws(MetadataError) {
         try record.validate()
         if case .bootstrapMark(let name, _) = record, decided.users.wasBootstrapped(name) {
             throw .init(.invalidRequest, "this change is made only once")
@@ -75,7 +75,7 @@ extension MetadataController {
     }
 
     /// Removals, and replacements that are no longer, pass at any size.
-    func checkLimits(adding change: [SecurityRecord]) throws(MetadataProblem) {
+    func checkLimits(adding change: [SecurityRecord]) throws(MetadataError) {
         let state = decided.security
         var (records, bytes) = (0, 0)
         for record in change {

@@ -17,7 +17,7 @@ package enum SecurityLimits {
 
 extension SecurityRecord {
     /// Refuses what a client may not ask for, whatever is stored.
-    package func validate() throws(MetadataProblem) {
+    package func validate() throws(MetadataError) {
         switch self {
         case .credential(let user, let credential):
             try Self.check("a user name", user, else: .unacceptableCredential)
@@ -40,7 +40,7 @@ extension SecurityRecord {
         }
     }
 
-    private static func check(_ credential: ScramCredential) throws(MetadataProblem) {
+    private static func check(_ credential: ScramCredential) throws(MetadataError) {
         let allowed = ScramCredential.allowedIterations
         guard allowed.contains(credential.iterations) else {
             throw .init(
@@ -61,7 +61,7 @@ extension SecurityRecord {
         }
     }
 
-    private static func check(_ binding: AclBinding) throws(MetadataProblem) {
+    private static func check(_ binding: AclBinding) throws(MetadataError) {
         let isID =
             binding.pattern == .literal
             && (binding.resourceType == .group || binding.resourceType == .transactionalID)
@@ -84,7 +84,7 @@ extension SecurityRecord {
         _ subject: String,
         _ name: String,
         else code: ErrorCode
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         guard (1...SecurityLimits.maxNameBytes).contains(name.wireByteCount) else {
             throw .init(code, "\(subject) must have 1 to \(SecurityLimits.maxNameBytes) bytes")
         }

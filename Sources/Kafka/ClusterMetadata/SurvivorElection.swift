@@ -37,7 +37,7 @@ package enum SurvivorCommand: Sendable, Equatable {
 }
 
 extension MetadataImage {
-    package func checkCanElectSurvivors() throws(MetadataProblem) {
+    package func checkCanElectSurvivors() throws(MetadataError) {
         guard featureLevel < .level3 else { return }
         throw .init(
             .invalidRequest,
@@ -55,9 +55,9 @@ extension MetadataImage {
 }
 
 extension MetadataController {
-    mutating func handle(_ command: SurvivorCommand) throws(MetadataProblem) -> Decision<Void> {
+    mutating func handle(_ command: SurvivorCommand) throws(MetadataError) -> Decision<Void> {
         try decided.checkCanElectSurvivors()
-        let unchanged = Decision(records: [], answer: ())
+        let unchanged = Decision(records: [], result: ())
         switch command {
         case .elect(let groupID, let node, let epoch, let revision, let isUnclean):
             var next = try assignment(ofGroup: groupID)
@@ -96,7 +96,7 @@ extension MetadataController {
         }
     }
 
-    private func assignment(ofGroup groupID: UInt64) throws(MetadataProblem) -> ReplicaAssignment {
+    private func assignment(ofGroup groupID: UInt64) throws(MetadataError) -> ReplicaAssignment {
         guard let partition = decided.partition(ofGroup: groupID) else {
             throw .init(.unknownTopicOrPartition, "no partition has group \(groupID)")
         }

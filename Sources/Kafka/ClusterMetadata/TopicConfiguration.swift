@@ -79,8 +79,7 @@ package struct ConfigurationKey: Sendable {
     /// The form in which a value is stored.
     ///
     /// - Throws: `INVALID_CONFIG` if the value is malformed or cannot be honoured at this level.
-    package func validated(_ text: String, at level: FeatureLevel) throws(MetadataProblem) -> String
-    {
+    package func validated(_ text: String, at level: FeatureLevel) throws(MetadataError) -> String {
         guard text.utf8.count <= Self.maxValueBytes else {
             throw .init(
                 .invalidConfig,
@@ -103,7 +102,7 @@ package struct ConfigurationKey: Sendable {
     }
 }
 
-extension MetadataProblem {
+extension MetadataError {
     /// Refuses a configuration that the cluster's feature level does not allow yet.
     package init(_ code: ErrorCode, _ subject: String, needs: FeatureLevel, at level: FeatureLevel)
     {

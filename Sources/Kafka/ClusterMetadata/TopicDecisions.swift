@@ -27,19 +27,19 @@ extension MetadataController {
         }
     }
 
-    /// - Throws: ``MetadataProblem`` when nothing is to be changed.
+    /// - Throws: ``MetadataError`` when nothing is to be changed.
     package mutating func createTopic(
         _ topic: NewTopic,
         id: KafkaUUID,
         validateOnly: Bool = false
     )
-        throws(MetadataProblem) -> Decision<MetadataImage.Topic>
+        throws(MetadataError) -> Decision<MetadataImage.Topic>
     {
         try Self.checkName(topic.name)
         try checkConfusion(of: topic.name)
         if let existing = decided.topic(topic.name) {
             // The same request once more, after its outcome was lost: it has done its work.
-            if existing.id == id && !validateOnly { return Decision(records: [], answer: existing) }
+            if existing.id == id && !validateOnly { return Decision(records: [], result: existing) }
             throw .init(.topicAlreadyExists, "topic '\(topic.name)' already exists")
         }
         try decided.checkNotReserved(topic.name)
@@ -59,9 +59,9 @@ extension MetadataController {
         guard let made = preview.decided.topic(topic.name) else {
             preconditionFailure("the records of '\(topic.name)' do not make it")
         }
-        if validateOnly { return Decision(records: [], answer: made) }
+        if validateOnly { return Decision(records: [], result: made) }
         self = preview
-        return Decision(records: yielded + decision.records, answer: made)
+        return Decision(records: yielded + decision.records, result: made)
     }
 
     func partitionRecords(
@@ -81,7 +81,7 @@ extension MetadataController {
 
     package mutating func deleteTopic(
         _ topic: MetadataImage.Topic
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard !decided.policies.cluster.has(.noTopicDeletion) else { throw .topicDeletionDisabled }
         guard let topic = decided.topic(topic.id) else {
             throw .init(.unknownTopicOrPartition, "topic '\(topic.name)' does not exist")
@@ -91,7 +91,7 @@ extension MetadataController {
             let floor = EpochFloors.floor(after: topic)
             records += decide([.epochFloor(topic: topic.name, floor)], ()).records
         }
-        return Decision(records: records, answer: ())
+        return Decision(records: records, result: ())
     }
 
     package mutating func addPartitions(
@@ -99,7 +99,7 @@ extension MetadataController {
         count: Int32,
         assignments: [[Int32]]?,
         validateOnly: Bool
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard let topic = decided.topic(name) else {
             throw .init(.unknownTopicOrPartition, "topic \(name.quotedInput) does not exist")
         }
@@ -125,7 +125,9 @@ extension MetadataController {
                     "\(assignments.count) assignments for \(count - old) new partitions"
                 )
             }
-            for replicas in assignments { try checkFounders(replicas, count: replicationFactor) }
+            for replicas in assignments {
+                try checkInitialVoters(replicas, count: replicationFactor)
+            }
             placement = assignments
         } else {
             var chosen = try ReplicaPlacement(
@@ -138,7 +140,7 @@ extension MetadataController {
             placement = (old..<count).map { chosen.next(index: $0) }
         }
         let records = partitionRecords(placement, of: topic.id, from: Int(old))
-        if validateOnly { return Decision(records: [], answer: ()) }
+        if validateOnly { return Decision(records: [], result: ()) }
         self = preview
         var all = yielded + decide(records, ()).records
         // A copy that cannot grow keeps the new partitions from being compacted until its act is final.
@@ -148,11 +150,11 @@ extension MetadataController {
         {
             all += decide(partitionRecords(placement, of: id, from: Int(old)), ()).records
         }
-        return Decision(records: all, answer: ())
+        return Decision(records: all, result: ())
     }
 
     /// Whether a topic may have the name, whatever others there are.
-    package static func checkName(_ name: String) throws(MetadataProblem) {
+    package static func checkName(_ name: String) throws(MetadataError) {
         let allowed = name.utf8.allSatisfy { byte in
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
@@ -175,7 +177,7 @@ extension MetadataController {
 
     /// Kafka's metrics fold dots and underscores together, so names that differ in nothing else were
     /// never allowed beside each other.
-    private func checkConfusion(of name: String) throws(MetadataProblem) {
+    private func checkConfusion(of name: String) throws(MetadataError) {
         guard let other = decided.topicConfusable(with: name) else { return }
         throw .init(
             .invalidTopicException,
@@ -186,7 +188,7 @@ extension MetadataController {
     private func placement(
         of topic: NewTopic,
         seed: UInt64
-    ) throws(MetadataProblem) -> [[Int32]] {
+    ) throws(MetadataError) -> [[Int32]] {
         if !topic.assignments.isEmpty {
             guard topic.partitions == -1 && topic.replicationFactor == -1 else {
                 throw .init(
@@ -195,7 +197,7 @@ extension MetadataController {
                 )
             }
             for replicas in topic.assignments {
-                try checkFounders(replicas, count: topic.assignments[0].count)
+                try checkInitialVoters(replicas, count: topic.assignments[0].count)
             }
             return topic.assignments
         }
@@ -230,7 +232,7 @@ extension MetadataController {
     }
 
     /// Checks the replicas named for a new partition, of a topic whose partitions have `count`.
-    private func checkFounders(_ replicas: [Int32], count: Int) throws(MetadataProblem) {
+    private func checkInitialVoters(_ replicas: [Int32], count: Int) throws(MetadataError) {
         try checkReplicas(replicas)
         try checkNotDraining(replicas)
         guard replicas.count == count else {
@@ -248,7 +250,7 @@ extension MetadataController {
     }
 
     /// Checks replicas somebody names.
-    func checkReplicas(_ replicas: [Int32]) throws(MetadataProblem) {
+    func checkReplicas(_ replicas: [Int32]) throws(MetadataError) {
         guard !replicas.isEmpty else {
             throw .init(.invalidReplicaAssignment, "a partition has at least one replica")
         }

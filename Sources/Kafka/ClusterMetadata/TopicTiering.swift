@@ -80,7 +80,7 @@ package struct TopicTiering: Sendable, Equatable {
         let defaults: [String: String]
         let settings: MetadataController.Settings
 
-        func check() throws(MetadataProblem) {
+        func check() throws(MetadataError) {
             // That key tiers a topic too.
             guard new[SchemasTopic.key] != "true" || topic == SchemasTopic.name else {
                 throw .init(.invalidConfig, "\(SchemasTopic.key) is only for \(SchemasTopic.name)")
@@ -127,7 +127,7 @@ package struct TopicTiering: Sendable, Equatable {
             _ key: TopicConfigurationKey,
             within localKey: TopicConfigurationKey,
             _ local: Int64
-        ) throws(MetadataProblem) {
+        ) throws(MetadataError) {
             guard let lag = new[key.name].flatMap({ Int64($0) }), local >= 0, lag > local else {
                 return
             }
@@ -140,7 +140,7 @@ package struct TopicTiering: Sendable, Equatable {
         private func checkLimit(
             _ localKey: TopicConfigurationKey,
             within totalKey: TopicConfigurationKey
-        ) throws(MetadataProblem) {
+        ) throws(MetadataError) {
             guard let local = new[localKey.name].flatMap({ Int64($0) }), local != sameAsTotal,
                 let total = Int64(value(totalKey, new))
             else { return }
@@ -162,7 +162,7 @@ package struct TopicTiering: Sendable, Equatable {
 }
 
 extension MetadataController.Settings {
-    func requireObjectStore(for key: String, or code: ErrorCode) throws(MetadataProblem) {
+    func requireObjectStore(for key: String, or code: ErrorCode) throws(MetadataError) {
         guard !hasObjectStore else { return }
         throw .init(
             code,

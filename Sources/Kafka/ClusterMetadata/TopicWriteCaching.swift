@@ -56,7 +56,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
     }
 
     /// Offsets, transaction states and schemas must outlive whatever refers to them.
-    static func check(_ overrides: [String: String], of topic: String) throws(MetadataProblem) {
+    static func check(_ overrides: [String: String], of topic: String) throws(MetadataError) {
         guard overrides[key] == "true",
             InternalTopic(rawValue: topic) != nil || topic == SchemasTopic.name
         else { return }

@@ -7,7 +7,7 @@ extension KafkaRequest {
         version: Int16,
         correlationID: Int32,
         clientID: String
-    ) throws(EncodingProblem) -> ByteRope {
+    ) throws(EncodingError) -> ByteRope {
         var header = RequestHeader()
         header.requestApiKey = Self.apiKey.rawValue
         header.requestApiVersion = version

@@ -6,7 +6,7 @@ package enum FrameLength {
     private static let minimum = 8
 
     /// Reads the length at the start of `prefix`, which has at least 4 bytes.
-    package static func check(_ prefix: ByteSlice, limit: Int) throws(FrameProblem) -> Int {
+    package static func check(_ prefix: ByteSlice, limit: Int) throws(FrameLengthError) -> Int {
         let length: Int32 = prefix.loadBigEndian(at: 0)
         switch UInt32(bitPattern: length) {
         // "GET ", "POST", "HEAD", "PUT ", as one number each.
@@ -22,7 +22,7 @@ package enum FrameLength {
 }
 
 /// What is wrong with a stream of frames.
-package enum FrameProblem: Error, Equatable, CustomStringConvertible {
+package enum FrameLengthError: Error, Equatable, CustomStringConvertible {
     case http
     case tls
     case tooShort(Int32)

@@ -22,7 +22,7 @@ extension ByteWriter {
         writeLength(count, flexible: flexible)
     }
 
-    package mutating func writeString(_ text: String, flexible: Bool) throws(EncodingProblem) {
+    package mutating func writeString(_ text: String, flexible: Bool) throws(EncodingError) {
         let unescaped = text.mayHaveEscapes ? text.wireBytes : nil
         let length = unescaped?.count ?? text.utf8.count
         if flexible {
@@ -57,7 +57,7 @@ extension ByteWriter {
 }
 
 /// Why a message cannot be written in a version; a mistake of the program's.
-package enum EncodingProblem: Error, Equatable {
+package enum EncodingError: Error, Equatable {
     case fieldNotInVersion(message: String, field: String, version: Int16)
     case unexpectedNull(message: String, field: String, version: Int16)
     /// Longer than a length that is not compact can say.

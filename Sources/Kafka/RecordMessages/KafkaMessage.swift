@@ -9,7 +9,7 @@ package protocol KafkaMessage: Sendable {
     /// Whether the version has compact lengths and tagged fields (KIP-482).
     static func isFlexible(version: Int16) -> Bool
     init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes)
-    func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem)
+    func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError)
 }
 
 package protocol KafkaRequest: KafkaMessage {

@@ -23,14 +23,17 @@ struct RegistryConfig {
     }
 
     /// Why a stored config cannot have its full effect.
-    static func problem(of json: ExactJSON) -> String? {
-        func problem<Annotation: SchemaAnnotation>(_: Annotation.Type, _ member: Member) -> String?
-        {
-            Annotation.problem(of: json.given(member.rawValue), at: member.rawValue)
+    static func validationError(of json: ExactJSON) -> String? {
+        func validationError<Annotation: SchemaAnnotation>(
+            _: Annotation.Type,
+            _ member: Member
+        ) -> String? {
+            Annotation.validationError(of: json.given(member.rawValue), at: member.rawValue)
         }
-        return problem(SchemaMetadata.self, .defaultMetadata)
-            ?? problem(SchemaMetadata.self, .overrideMetadata)
-            ?? problem(RuleSet.self, .defaultRuleSet) ?? problem(RuleSet.self, .overrideRuleSet)
+        return validationError(SchemaMetadata.self, .defaultMetadata)
+            ?? validationError(SchemaMetadata.self, .overrideMetadata)
+            ?? validationError(RuleSet.self, .defaultRuleSet)
+            ?? validationError(RuleSet.self, .overrideRuleSet)
     }
 
     subscript(member: Member) -> ExactJSON? {

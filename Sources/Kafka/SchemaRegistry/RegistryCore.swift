@@ -36,7 +36,7 @@ package final class RegistryCore {
         package var subjects = 0, versions = 0, bytes = 0
         package var skippedRecords = 0, parsedSchemas = 0
         /// The records and schemas that cannot be served in full, and the first few with their reasons.
-        package var problems = (count: 0, named: [String]())
+        package var warnings = (count: 0, named: [String]())
         package var needsRepair = false, needsIndexing = false
 
         package init() {}
@@ -76,8 +76,8 @@ package final class RegistryCore {
     package var statistics: Statistics {
         var all = Statistics()
         (all.subjects, all.versions) = (state.subjects.count, state.versionCount)
-        all.skippedRecords = state.problems.skippedCount
-        all.problems = state.problems.summary(of: state, faults: index.faults)
+        all.skippedRecords = state.warnings.skippedCount
+        all.warnings = state.warnings.summary(of: state, faults: index.faults)
         (all.bytes, all.parsedSchemas) = (state.byteCount, index.cache.parseCount)
         all.needsIndexing = index.hasPending
         all.needsRepair = !repairs.isEmpty

@@ -20,7 +20,7 @@ struct RegistryState {
     private(set) var aliases: [String: String] = [:]
     private(set) var highestIDs = HighestIDs()
     private(set) var versionCount = 0
-    private(set) var problems = RegistryProblems()
+    private(set) var warnings = RegistryWarnings()
     /// Ids that the log gives more than one schema.
     private(set) var conflicts: Set<ContextID> = []
     /// What a version held under the same id until a record gave it another schema.
@@ -72,8 +72,8 @@ struct RegistryState {
 
     mutating func apply(_ record: RegistryRecord, at offset: Int64, timestamp: Int64? = nil) {
         guard let json = ExactJSON.document(record.key), let key = RegistryKey(json) else {
-            guard record.value != nil else { return problems.forget(record.key) }
-            return problems.skip(record.key, .other, id: nil, .malformed(offset: offset))
+            guard record.value != nil else { return warnings.forget(record.key) }
+            return warnings.skip(record.key, .other, id: nil, .malformed(offset: offset))
         }
         guard key != .other else { return }
         revision += 1
@@ -87,11 +87,11 @@ struct RegistryState {
         guard verdict == .counts else {
             return ignore(record, key, value, at: offset, isLost: verdict == .lost)
         }
-        if case .association = key { return problems.skip(record.key, key, id: nil, .association) }
+        if case .association = key { return warnings.skip(record.key, key, id: nil, .association) }
         guard let value, value.members != nil,
             apply(key, value, of: record, sequence: expected, timestamp: timestamp)
-        else { return problems.skip(record.key, key, id: id, .malformed(offset: offset)) }
-        problems.forget(key)
+        else { return warnings.skip(record.key, key, id: id, .malformed(offset: offset)) }
+        warnings.forget(key)
         lostKeys.remove(key)
     }
 
@@ -112,9 +112,9 @@ struct RegistryState {
         else {
             if isLost { return }
             let id = value?["id"]?.int32Value
-            return problems.skip(record.key, key, id: id, .misplaced(offset: offset))
+            return warnings.skip(record.key, key, id: id, .misplaced(offset: offset))
         }
-        if !isLost { problems.countSkipped() }
+        if !isLost { warnings.countSkipped() }
         // Most races are between two registrations of one schema.
         if let winner = self[place], winner.id == version.id, areSame(winner, version), isLost {
             return
@@ -193,7 +193,7 @@ struct RegistryState {
 
     private mutating func setConfig(_ config: ExactJSON?, of subject: String?) {
         configs[subject] = config
-        problems.check(config: config, of: subject)
+        warnings.check(config: config, of: subject)
         guard let subject, case let own = QualifiedSubject(subject), !own.name.isEmpty else {
             return
         }
@@ -219,7 +219,7 @@ struct RegistryState {
     }
 
     private mutating func applyTombstone(_ key: RegistryKey, spelled bytes: [UInt8]) {
-        problems.forget(bytes)
+        warnings.forget(bytes)
         guard key.hasState else { return }
         noteSpelling(bytes, of: key)
         spellings[key]?.remove(bytes)
@@ -252,7 +252,7 @@ struct RegistryState {
         if displaced[place] != nil || other.map({ !areSame($0, version) }) == true {
             conflicts.insert(version.contextID)
         }
-        problems.check(version)
+        warnings.check(version)
         if subjects[place.subject] == nil { subjectCounts[place.context, default: 0] += 1 }
         subjects[place.subject, default: [:]][place.version] = version
         let index = holders[version.contextID]?.lastIndex { $0 < place }.map { $0 + 1 } ?? 0
@@ -274,7 +274,7 @@ struct RegistryState {
             if subjectCounts[place.context] == 0 { subjectCounts[place.context] = nil }
         }
         displaced[place] = nil
-        problems.forgetVersion(place)
+        warnings.forgetVersion(place)
         guard let holder = holders[old.contextID]?.firstIndex(of: place) else {
             preconditionFailure("\(place) is not indexed by id \(old.id)")
         }

@@ -10,7 +10,8 @@ extension SchemaIndex {
         normalized: Bool,
         in state: RegistryState
     ) throws(RegistryError) -> (text: String, fingerprints: [[UInt8]]) {
-        try answer(normalized ? "normalized form" : "form", about: source(of: content, in: state)) {
+        try respond(normalized ? "normalized form" : "form", about: source(of: content, in: state))
+        {
             source,
             parser in
             var stored = content
@@ -36,10 +37,10 @@ extension SchemaIndex {
         in state: RegistryState,
         _ body: @escaping @Sendable (Schema) throws -> Value
     ) throws(RegistryError) -> Value {
-        try answer(name, about: source(of: content, in: state)) { try body($1.parse($0)) }
+        try respond(name, about: source(of: content, in: state)) { try body($1.parse($0)) }
     }
 
-    private func answer<Value: Sendable>(
+    private func respond<Value: Sendable>(
         _ name: String,
         about source: SchemaSource,
         _ body: @escaping @Sendable (SchemaSource, inout SchemaParser) throws -> Value

@@ -26,7 +26,7 @@ extension SchemaAnnotation {
         (try? Self(json, at: ""))?.hashed ?? Array(json.sorted.text.utf8)
     }
 
-    static func problem(of json: ExactJSON?, at path: String) -> String? {
+    static func validationError(of json: ExactJSON?, at path: String) -> String? {
         guard let json else { return nil }
         do {
             _ = try checked(json, at: path)
@@ -112,9 +112,9 @@ struct SchemaMetadata: SchemaAnnotation {
 
 extension SchemaContent {
     /// Why no new version can inherit the metadata or the rules.
-    var annotationProblem: String? {
-        SchemaMetadata.problem(of: metadata, at: "metadata")
-            ?? RuleSet.problem(of: ruleSet, at: "ruleSet")
+    var annotationError: String? {
+        SchemaMetadata.validationError(of: metadata, at: "metadata")
+            ?? RuleSet.validationError(of: ruleSet, at: "ruleSet")
     }
 
     /// A property of the metadata, even if that is malformed elsewhere.

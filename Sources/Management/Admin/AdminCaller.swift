@@ -33,11 +33,11 @@ struct AdminCaller: Sendable {
     ///
     /// A node's conditions and the errors of an object store may name any partition, and the
     /// conditions of share groups and links any group too.
-    func visible(_ problems: [ClusterHealth.Problem]) -> [ClusterHealth.Problem] {
+    func visible(_ issues: [ClusterHealth.Issue]) -> [ClusterHealth.Issue] {
         lazy var seesEveryTopic = acls?.mayDescribeEveryTopic(identity) ?? true
         lazy var seesEveryGroup = acls?.mayDescribeEveryGroup(identity) ?? true
-        return problems.filter { problem in
-            switch problem {
+        return issues.filter { issue in
+            switch issue {
             case .leaderless(let topic, _), .underReplicated(let topic, _, _),
                 .offline(_, let topic, _), .twoReplicas(let topic), .awaitsReplicas(let topic, _),
                 .cachedWriteLoss(let topic, _, _), .oneReplica(let topic, _),

@@ -87,7 +87,7 @@ package struct AdminResponse: Sendable, Equatable {
 }
 
 /// How a request is answered: at once, or after asking the node.
-package enum AdminAnswer: Sendable {
+package enum AdminOutcome: Sendable {
     case now(AdminResponse)
     /// Runs on an event loop; what it returns writes the response elsewhere.
     case asking(@Sendable () async -> @Sendable () -> AdminResponse)

@@ -170,9 +170,9 @@ package final class AdminRoutes: Sendable {
         published.withLock { $0 = nil }
     }
 
-    package func answer(_ request: AdminRequest) -> AdminAnswer {
+    package func respond(_ request: AdminRequest) -> AdminOutcome {
         if let console, ConsoleRoutes.serves(request.path) {
-            return console.answer(request, published.withLock { $0?.console })
+            return console.respond(request, published.withLock { $0?.console })
         }
         if authentication.admitsAnonymous, !hosts.allows(request.host) {
             let message =
@@ -192,10 +192,10 @@ package final class AdminRoutes: Sendable {
         switch isProbe ? .anonymous : authentication.credentials(in: request.authorization) {
         case .token:
             let holder = request.identity(AdminAuthentication.tokenPrincipal)
-            return answer(request, route, AdminCaller(identity: holder, acls: nil), node)
+            return respond(request, route, AdminCaller(identity: holder, acls: nil), node)
         case .anonymous:
             let caller = AdminCaller(identity: anonymous, acls: node?.access)
-            return answer(request, route, caller, node)
+            return respond(request, route, caller, node)
         case .missing: return .now(authentication.challenge)
         case .invalid(let mechanism, let reason):
             guard let access = node?.access else { return .now(authentication.challenge) }
@@ -227,16 +227,16 @@ package final class AdminRoutes: Sendable {
         _ user: [UInt8],
         _ password: [UInt8],
         _ request: AdminRequest,
-        _ route: Result<Route, Problem>,
+        _ route: Result<Route, RouteError>,
         _ node: Published?
-    ) async -> AdminAnswer {
+    ) async -> AdminOutcome {
         guard let access = node?.access else { return .now(unpublished) }
         switch await logins.check(user, password, of: request.identity(.anonymous), with: access) {
         case .busy: return .now(.error(503, "too many passwords are being checked; retry"))
         case .rejected: return .now(authentication.challenge)
         case .accepted(let principal):
             let caller = AdminCaller(identity: request.identity(principal), acls: access)
-            return answer(request, route, caller, node)
+            return respond(request, route, caller, node)
         }
     }
 
@@ -245,12 +245,12 @@ package final class AdminRoutes: Sendable {
             ?? Self.notServing
     }
 
-    private func answer(
+    private func respond(
         _ request: AdminRequest,
-        _ found: Result<Route, Problem>,
+        _ found: Result<Route, RouteError>,
         _ caller: AdminCaller,
         _ node: Published?
-    ) -> AdminAnswer {
+    ) -> AdminOutcome {
         let route: Route
         do {
             route = try found.get()
@@ -297,7 +297,7 @@ package final class AdminRoutes: Sendable {
         _ request: AdminRequest,
         _ caller: AdminCaller,
         audited: @escaping @Sendable (AdminResponse) -> @Sendable () -> AdminResponse
-    ) -> AdminAnswer {
+    ) -> AdminOutcome {
         let (node, body) = (published.view, request.body)
         return switch route {
         case .live: .now(.plain("live\n"))
@@ -485,11 +485,11 @@ package final class AdminRoutes: Sendable {
 
     // MARK: Paths
 
-    private struct Problem: Error {
+    private struct RouteError: Error {
         let response: AdminResponse
     }
 
-    private static func route(_ path: String) -> Result<Route, Problem> {
+    private static func route(_ path: String) -> Result<Route, RouteError> {
         if let found = fixed.first(where: { $0.path == path }) { return .success(found.route) }
         if let link = LinkRoute(path) { return .success(.link(link)) }
         if path.hasPrefix(verifyPrefix) { return verification(path) }
@@ -501,14 +501,14 @@ package final class AdminRoutes: Sendable {
             let (prefix, route) = ofPartition.first(where: {
                 (path + "/").hasPrefix($0.prefix + "/")
             })
-        else { return .failure(Problem(response: unknown(path))) }
+        else { return .failure(RouteError(response: unknown(path))) }
         let names = path.dropFirst(prefix.count + 1).split(
             separator: "/",
             omittingEmptySubsequences: false
         )
         guard names.count == 3, let topic = names.first, !topic.isEmpty else {
             let message = "\(path) is not \(prefix)\(partitionSuffix)"
-            return .failure(Problem(response: .error(400, message)))
+            return .failure(RouteError(response: .error(400, message)))
         }
         let numbers = names.dropFirst().map { number($0) }
         guard let partition = numbers[0] else {
@@ -518,10 +518,10 @@ package final class AdminRoutes: Sendable {
         return .success(route(String(topic), partition, node))
     }
 
-    private static func verification(_ path: String) -> Result<Route, Problem> {
+    private static func verification(_ path: String) -> Result<Route, RouteError> {
         let names = path.dropFirst(verifyPrefix.count).split(separator: "/")
         guard names.count == 2 else {
-            return .failure(Problem(response: .error(400, "\(path) is not \(verifyPath)")))
+            return .failure(RouteError(response: .error(400, "\(path) is not \(verifyPath)")))
         }
         guard let position = number(names[1]) else { return .failure(bad("position", names[1])) }
         return .success(.verifyRecoveryPoint(String(names[0]), position))
@@ -532,8 +532,8 @@ package final class AdminRoutes: Sendable {
         return Int32(text)
     }
 
-    private static func bad(_ name: String, _ text: Substring) -> Problem {
-        Problem(
+    private static func bad(_ name: String, _ text: Substring) -> RouteError {
+        RouteError(
             response: .error(
                 400,
                 "\(name) is '\(text.prefix(64))'; expected a whole number 0 to \(Int32.max)"

@@ -231,7 +231,7 @@ package struct DamagedRecords: Sendable, Hashable {
 
 /// Everything that is wrong with a cluster; healthy when nothing is.
 package struct ClusterHealth: Sendable, Equatable {
-    package enum Problem: Sendable, Hashable {
+    package enum Issue: Sendable, Hashable {
         case leaderless(topic: String, partition: Int32)
         case underReplicated(topic: String, partition: Int32, missing: [Int32])
         case nodeDown(Int32)
@@ -263,25 +263,25 @@ package struct ClusterHealth: Sendable, Equatable {
     package static let failedLog =
         "the write-ahead log could not be written; nothing is acknowledged until a restart"
 
-    package var problems: [Problem]
+    package var issues: [Issue]
     /// For each problem of a missing leader, the nodes that could elect one if all were working.
     ///
     /// None if even then too few replicas are intact.
-    package var dependencies: [Problem: [Int32]] = [:]
+    package var dependencies: [Issue: [Int32]] = [:]
     /// Risks that leave the cluster healthy.
-    package var warnings: [Problem]
+    package var warnings: [Issue]
     /// Damaged ranges beyond those that each node lists.
     package var unlistedDamage: Int
     /// Of each partition that has recorded a loss, or whose topic sets `write.caching`.
     package var cachedWrites: [CachedWrites] = []
 
-    package init(_ problems: [Problem] = [], warnings: [Problem] = [], unlistedDamage: Int = 0) {
+    package init(_ issues: [Issue] = [], warnings: [Issue] = [], unlistedDamage: Int = 0) {
         self.warnings = warnings
-        self.problems = problems
+        self.issues = issues
         self.unlistedDamage = unlistedDamage
     }
 
-    package var isHealthy: Bool { problems.isEmpty }
+    package var isHealthy: Bool { issues.isEmpty }
 
     /// How a topic with one replica gets three; `nodes` are up to three that take replicas.
     package static func replicationRemedy(topic: String, nodes: [Int32]) -> String {

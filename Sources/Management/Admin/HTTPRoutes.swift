@@ -3,7 +3,7 @@ package protocol HTTPRoutes: Sendable {
     /// `nil` for the server's own limit.
     func maxBodyBytes(of path: String) -> Int?
 
-    func answer(_ request: AdminRequest) -> AdminAnswer
+    func respond(_ request: AdminRequest) -> AdminOutcome
 
     /// An error of the server itself, in this API's shape.
     func error(_ status: Int, _ message: String) -> AdminResponse

@@ -2,7 +2,7 @@ import Platform
 
 /// Problems that one sentence explains, such as all partitions that miss the same node.
 struct HealthCause {
-    typealias Problem = ClusterHealth.Problem
+    typealias Issue = ClusterHealth.Issue
 
     /// Of causes, and of single problems.
     private static let maxListed = 100
@@ -17,37 +17,37 @@ struct HealthCause {
         + " give them up with `chronik cluster elect --accept-data-loss`"
 
     /// Never empty.
-    private var problems: [Problem]
+    private var issues: [Issue]
 
     /// The worst first, and among equals internal topics last; the rest keep their order.
     ///
     /// By convention, the names of internal topics begin with an underscore.
-    static func ordered(_ problems: [Problem]) -> [Problem] {
-        problems.map { ($0, 2 * $0.rank + ($0.topic?.utf8.first == UInt8(ascii: "_") ? 1 : 0)) }
+    static func ordered(_ issues: [Issue]) -> [Issue] {
+        issues.map { ($0, 2 * $0.rank + ($0.topic?.utf8.first == UInt8(ascii: "_") ? 1 : 0)) }
             .sorted { $0.1 < $1.1 }.map(\.0)
     }
 
     /// The worst first.
-    static func group(_ problems: [Problem]) -> [HealthCause] {
+    static func group(_ issues: [Issue]) -> [HealthCause] {
         var causes: [HealthCause] = []
         var places: [String: Int] = [:]
-        for problem in ordered(problems) {
-            let key = problem.member?.predicate
+        for issue in ordered(issues) {
+            let key = issue.member?.predicate
             if let key, let place = places[key] {
-                causes[place].problems.append(problem)
+                causes[place].issues.append(issue)
             } else {
                 if let key { places[key] = causes.count }
-                causes.append(HealthCause(problems: [problem]))
+                causes.append(HealthCause(issues: [issue]))
             }
         }
         return Array(causes.prefix(maxListed))
     }
 
     /// The first problems, with at least one of each cause.
-    static func examples(of causes: [HealthCause]) -> [Problem] {
+    static func examples(of causes: [HealthCause]) -> [Issue] {
         var spare = maxListed - causes.count
         return causes.flatMap { cause in
-            let taken = cause.problems.prefix(1 + spare)
+            let taken = cause.issues.prefix(1 + spare)
             spare -= taken.count - 1
             return taken
         }
@@ -55,24 +55,24 @@ struct HealthCause {
 
     var json: JSONValue {
         .object([
-            "kind": .string(problems[0].kind), "node": .optional(problems[0].node),
-            "count": .integer(problems.count), "message": .string(message),
+            "kind": .string(issues[0].kind), "node": .optional(issues[0].node),
+            "count": .integer(issues.count), "message": .string(message),
         ])
     }
 
     private var message: String {
-        guard problems.count > 1, let predicate = problems[0].member?.predicate else {
-            return problems[0].message
+        guard issues.count > 1, let predicate = issues[0].member?.predicate else {
+            return issues[0].message
         }
-        let names = problems.prefix(Self.maxNamed).compactMap { $0.member?.name }
-        let rest = problems.count > names.count ? " and \(problems.count - names.count) more" : ""
-        let text = "\(problems.count) \(predicate): \(names.joined(separator: ", "))\(rest)"
-        guard case .oneReplica(let topic, let nodes) = problems[0] else { return text }
+        let names = issues.prefix(Self.maxNamed).compactMap { $0.member?.name }
+        let rest = issues.count > names.count ? " and \(issues.count - names.count) more" : ""
+        let text = "\(issues.count) \(predicate): \(names.joined(separator: ", "))\(rest)"
+        guard case .oneReplica(let topic, let nodes) = issues[0] else { return text }
         return "\(text); \(ClusterHealth.replicationRemedy(topic: topic, nodes: nodes))"
     }
 }
 
-extension ClusterHealth.Problem {
+extension ClusterHealth.Issue {
     /// Records that cannot be read come first, then what threatens records, then lost redundancy.
     fileprivate var rank: Int {
         switch self {

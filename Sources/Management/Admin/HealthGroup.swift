@@ -5,7 +5,7 @@ import Platform
 /// A problem that several causes explain is in the group of each. Groups are formed and counted
 /// from all problems, so ACLs hide names and never a consequence.
 struct HealthGroup {
-    typealias Problem = ClusterHealth.Problem
+    typealias Issue = ClusterHealth.Issue
 
     private enum Cause: Hashable {
         /// All of them: a partition may lack its majority only because several are down.
@@ -24,16 +24,16 @@ struct HealthGroup {
 
     /// Finds the causes of problems among the other problems.
     private struct Diagnosis {
-        private let dependencies: [Problem: [Int32]]
+        private let dependencies: [Issue: [Int32]]
         private var down: Set<Int32> = []
         private var unwritable: [Int32: Cause] = [:]
         /// By the partition's ``ClusterHealth/Problem/leaderless(topic:partition:)``, if it were so.
-        private var offline: [Problem: [Int32]] = [:]
+        private var offline: [Issue: [Int32]] = [:]
 
         init(_ health: ClusterHealth) {
             dependencies = health.dependencies
-            for problem in health.problems {
-                switch problem {
+            for issue in health.issues {
+                switch issue {
                 case .nodeDown(let node): down.insert(node)
                 case .diskFull(let node): unwritable[node] = unwritable[node] ?? .diskFull(node)
                 case .logFailed(let node): unwritable[node] = .logFailed(node)
@@ -46,9 +46,9 @@ struct HealthGroup {
         }
 
         /// Never empty; a cause may be repeated.
-        func causes(of problem: Problem) -> [Cause] {
+        func causes(of issue: Issue) -> [Cause] {
             let found: [Cause] =
-                switch problem {
+                switch issue {
                 case .nodeDown: [.nodesDown]
                 case .diskFull(let node): [.diskFull(node)]
                 case .logFailed(let node): [.logFailed(node)]
@@ -63,19 +63,19 @@ struct HealthGroup {
                     missing.flatMap {
                         causes(ofMissing: $0, in: .leaderless(topic: topic, partition: partition))
                     }
-                case .condition(_, let kind, _): problem.link.map { [.link($0, kind: kind)] } ?? []
-                case .other: outages(of: problem)
+                case .condition(_, let kind, _): issue.link.map { [.link($0, kind: kind)] } ?? []
+                case .other: outages(of: issue)
                 case .oneReplica, .twoReplicas, .cachedWriteLoss, .keptTopic: []
                 }
-            return found.isEmpty ? [Self.unexplained(problem)] : found
+            return found.isEmpty ? [Self.unexplained(issue)] : found
         }
 
-        private static func unexplained(_ problem: Problem) -> Cause {
-            switch problem {
+        private static func unexplained(_ issue: Issue) -> Cause {
+            switch issue {
             case .awaitsReplicas: .unexplained(kind: "leaderless", text: nil)
             case .condition(_, let kind, let text): .unexplained(kind: kind, text: text)
-            case .other, .logFull: .unexplained(kind: problem.kind, text: problem.message)
-            default: .unexplained(kind: problem.kind, text: nil)
+            case .other, .logFull: .unexplained(kind: issue.kind, text: issue.message)
+            default: .unexplained(kind: issue.kind, text: nil)
             }
         }
 
@@ -83,13 +83,13 @@ struct HealthGroup {
             unwritable[node] == .logFailed(node) ? .logFailed(node) : .offline(node)
         }
 
-        private func outages(of problem: Problem) -> [Cause] {
-            let needed = dependencies[problem] ?? []
+        private func outages(of issue: Issue) -> [Cause] {
+            let needed = dependencies[issue] ?? []
             if needed.contains(where: down.contains) { return [.nodesDown] }
-            return needed.compactMap { unwritable[$0] } + (offline[problem] ?? []).map(offlineCause)
+            return needed.compactMap { unwritable[$0] } + (offline[issue] ?? []).map(offlineCause)
         }
 
-        private func causes(ofMissing node: Int32, in leaderless: Problem) -> [Cause] {
+        private func causes(ofMissing node: Int32, in leaderless: Issue) -> [Cause] {
             if down.contains(node) { return [.nodesDown] }
             if offline[leaderless]?.contains(node) == true { return [offlineCause(node)] }
             if let cause = unwritable[node] { return [cause] }
@@ -107,47 +107,47 @@ struct HealthGroup {
 
     private let cause: Cause
     /// Never empty; the worst first.
-    private var problems: [Problem] = []
+    private var issues: [Issue] = []
 
     /// The worst first, by the worst problem of each.
-    static func group(_ problems: [Problem], in health: ClusterHealth) -> [HealthGroup] {
+    static func group(_ issues: [Issue], in health: ClusterHealth) -> [HealthGroup] {
         let diagnosis = Diagnosis(health)
         var groups: [HealthGroup] = []
         var places: [Cause: Int] = [:]
-        for problem in HealthCause.ordered(problems) {
-            for cause in diagnosis.causes(of: problem) {
+        for issue in HealthCause.ordered(issues) {
+            for cause in diagnosis.causes(of: issue) {
                 let place = places[cause] ?? groups.count
                 if place == groups.count {
                     places[cause] = place
                     groups.append(HealthGroup(cause: cause))
                 }
-                if groups[place].problems.last != problem { groups[place].problems.append(problem) }
+                if groups[place].issues.last != issue { groups[place].issues.append(issue) }
             }
         }
         return groups
     }
 
     static func json(of groups: [HealthGroup], for caller: AdminCaller) -> JSONValue {
-        .array(groups.prefix(maxListed).map { $0.json(visible: Set(caller.visible($0.problems))) })
+        .array(groups.prefix(maxListed).map { $0.json(visible: Set(caller.visible($0.issues))) })
     }
 
-    private func json(visible: Set<Problem>) -> JSONValue {
-        let summary = summary(visible: problems.filter(visible.contains))
-        var parts: [[Problem]] = []
+    private func json(visible: Set<Issue>) -> JSONValue {
+        let summary = summary(visible: issues.filter(visible.contains))
+        var parts: [[Issue]] = []
         var places: [String: Int] = [:]
-        for problem in problems where !summary.covers(problem) {
+        for issue in issues where !summary.covers(issue) {
             let key =
-                problem.predicate?.many
-                ?? (visible.contains(problem) ? problem.text : problem.kind)
+                issue.predicate?.many
+                ?? (visible.contains(issue) ? issue.text : issue.kind)
             if let place = places[key] {
-                parts[place].append(problem)
+                parts[place].append(issue)
             } else {
                 places[key] = parts.count
-                parts.append([problem])
+                parts.append([issue])
             }
         }
         // What a node of release 0.1.0 reports in place of the names.
-        if problems.contains(where: { $0.kind == "offline" }) {
+        if issues.contains(where: { $0.kind == "offline" }) {
             parts.removeAll { if case .hasOffline = $0[0] { true } else { false } }
         }
         let consequences = parts.prefix(Self.maxListed).map { part in
@@ -168,11 +168,11 @@ struct HealthGroup {
 
     private var nodes: [Int32] {
         switch cause {
-        case .nodesDown: Self.nodes(of: problems.filter { $0.kind == "node_down" })
+        case .nodesDown: Self.nodes(of: issues.filter { $0.kind == "node_down" })
         case .diskFull(let node), .logFailed(let node), .offline(let node), .damaged(let node),
             .behind(let node):
             [node]
-        case .objectStore, .link, .unexplained: Self.nodes(of: problems)
+        case .objectStore, .link, .unexplained: Self.nodes(of: issues)
         }
     }
 
@@ -181,10 +181,10 @@ struct HealthGroup {
         let message: String
         var remedy: String?
         /// Whether the message says all about a problem, which is then no consequence.
-        var covers: (Problem) -> Bool = { _ in false }
+        var covers: (Issue) -> Bool = { _ in false }
     }
 
-    private func summary(visible: [Problem]) -> Summary {
+    private func summary(visible: [Issue]) -> Summary {
         switch cause {
         case .nodesDown:
             let nodes = nodes
@@ -199,7 +199,7 @@ struct HealthGroup {
         case .diskFull(let node):
             return Summary(
                 kind: "disk_full",
-                message: Problem.diskFull(node: node).message,
+                message: Issue.diskFull(node: node).message,
                 remedy: "enlarge the disk, delete topics, or shorten their retention",
                 covers: { $0.kind == "disk_full" }
             )
@@ -232,9 +232,9 @@ struct HealthGroup {
                     "wait with `chronik cluster health --wait 5m`; if it lasts, check the node's"
                     + " disk, network and log"
             )
-        case .objectStore where problems.count > 1:
+        case .objectStore where issues.count > 1:
             return Summary(kind: "object_store", message: "the object store cannot be fully used")
-        case .link(let name, let kind) where problems.count > 1 && !visible.isEmpty:
+        case .link(let name, let kind) where issues.count > 1 && !visible.isEmpty:
             let state = kind == "link_failed" ? "has failed topics" : "is \(kind.dropFirst(5))"
             return Summary(
                 kind: kind,
@@ -251,42 +251,42 @@ struct HealthGroup {
         case .objectStore, .link, .unexplained:
             if case .oneReplica(let topic, let nodes)? = visible.first {
                 return Summary(
-                    kind: problems[0].kind,
-                    message: Self.sentence(problems, visible: visible),
+                    kind: issues[0].kind,
+                    message: Self.sentence(issues, visible: visible),
                     remedy: ClusterHealth.replicationRemedy(topic: topic, nodes: nodes),
                     covers: { _ in true }
                 )
             }
             return Summary(
-                kind: problems[0].kind,
-                message: Self.sentence(problems, visible: visible),
+                kind: issues[0].kind,
+                message: Self.sentence(issues, visible: visible),
                 covers: { _ in true }
             )
         }
     }
 
     /// Of problems that have one predicate, or one text.
-    private static func sentence(_ problems: [Problem], visible: [Problem]) -> String {
-        guard let predicate = problems[0].predicate else {
+    private static func sentence(_ issues: [Issue], visible: [Issue]) -> String {
+        guard let predicate = issues[0].predicate else {
             guard let first = visible.first else { return hiddenDetails }
             let nodes = nodes(of: visible)
             return nodes.count > 1 ? "\(names(nodes)): \(first.text)" : first.message
         }
-        let subject = "\(problems.count) \(problems.count == 1 ? predicate.one : predicate.many)"
+        let subject = "\(issues.count) \(issues.count == 1 ? predicate.one : predicate.many)"
         let all = predicate.namesTopics ? topics(of: visible) : visible.compactMap(\.memberName)
         var rest = all.count > maxNamed ? ["\(all.count - maxNamed) more"] : []
-        if visible.count < problems.count { rest.append("topics that you may not describe") }
+        if visible.count < issues.count { rest.append("topics that you may not describe") }
         let named = all.isEmpty ? [] : [all.prefix(maxNamed).joined(separator: ", ")]
         return "\(subject): " + (named + rest).joined(separator: " and ")
     }
 
-    private static func topics(of problems: [Problem]) -> [String] {
+    private static func topics(of issues: [Issue]) -> [String] {
         var seen: Set<String> = []
-        return problems.compactMap(\.topic).filter { seen.insert($0).inserted }
+        return issues.compactMap(\.topic).filter { seen.insert($0).inserted }
     }
 
-    private static func nodes(of problems: [Problem]) -> [Int32] {
-        Set(problems.compactMap(\.node)).sorted()
+    private static func nodes(of issues: [Issue]) -> [Int32] {
+        Set(issues.compactMap(\.node)).sorted()
     }
 
     private static func names(_ nodes: [Int32]) -> String {
@@ -295,7 +295,7 @@ struct HealthGroup {
     }
 }
 
-extension ClusterHealth.Problem {
+extension ClusterHealth.Issue {
     /// What follows the number of such problems, and whether topics are named in place of each.
     fileprivate var predicate: (one: String, many: String, namesTopics: Bool)? {
         switch self {

@@ -7,11 +7,11 @@ extension ClusterHealth {
             "leaderless", "under_replicated", "node_down", "disk_full", "other", "offline",
             "damaged", "object_store",
         ].map { ($0, $0 == "damaged" ? unlistedDamage : 0) }
-        for problem in problems {
-            if let index = counts.firstIndex(where: { $0.name == problem.kind }) {
+        for issue in issues {
+            if let index = counts.firstIndex(where: { $0.name == issue.kind }) {
                 counts[index].value += 1
             } else {
-                counts.append((problem.kind, 1))
+                counts.append((issue.kind, 1))
             }
         }
         return counts
@@ -19,10 +19,10 @@ extension ClusterHealth {
 
     /// Counts every problem, and explains those that the caller may see.
     func json(for caller: AdminCaller) -> JSONValue {
-        let causes = HealthCause.group(caller.visible(problems))
+        let causes = HealthCause.group(caller.visible(issues))
         let visibleWarnings = caller.visible(warnings)
         let risks = HealthCause.group(visibleWarnings)
-        let groups = HealthGroup.group(problems, in: self)
+        let groups = HealthGroup.group(issues, in: self)
         return .object([
             "healthy": .bool(isHealthy),
             "counts": .object(counts.map { ($0.name, .integer($0.value)) }),
@@ -41,7 +41,7 @@ extension ClusterHealth {
     }
 }
 
-extension ClusterHealth.Problem {
+extension ClusterHealth.Issue {
     var kind: String {
         switch self {
         case .leaderless: "leaderless"

@@ -23,7 +23,7 @@ package struct VerificationStep: Sendable, Equatable {
     }
 
     /// An object that is missing or damaged, and the records that the point has in it.
-    package struct Problem: Sendable, Equatable {
+    package struct Defect: Sendable, Equatable {
         package let error: String
         package let records: [Records]
 
@@ -39,21 +39,21 @@ package struct VerificationStep: Sendable, Equatable {
     package var byteCount = 0
     /// The position of the next step; `nil` after the last.
     package var next: Int?
-    package var problems: [Problem] = []
+    package var defects: [Defect] = []
 
     package init() {}
 
-    private static let maxRecordsPerProblem = 100
+    private static let maxRecordsPerDefect = 100
 
     fileprivate func json(for caller: AdminCaller) -> JSONValue {
-        let problems = problems.map { problem -> JSONValue in
-            let visible = problem.records.filter { caller.mayDescribe(topic: $0.topic) }
-            let records = visible.prefix(Self.maxRecordsPerProblem).map(\.json)
-            return .object(["error": .string(problem.error), "records": .array(records)])
+        let defects = defects.map { defect -> JSONValue in
+            let visible = defect.records.filter { caller.mayDescribe(topic: $0.topic) }
+            let records = visible.prefix(Self.maxRecordsPerDefect).map(\.json)
+            return .object(["error": .string(defect.error), "records": .array(records)])
         }
         return .object([
             "point": point?.json(for: caller) ?? .null, "objects": .integer(objects),
-            "bytes": .integer(byteCount), "next": .optional(next), "problems": .array(problems),
+            "bytes": .integer(byteCount), "next": .optional(next), "problems": .array(defects),
         ])
     }
 }

@@ -60,7 +60,7 @@ package final class RegistryRoutes: HTTPRoutes {
         return Self.response(status, json: body.text)
     }
 
-    package func answer(_ request: AdminRequest) -> AdminAnswer {
+    package func respond(_ request: AdminRequest) -> AdminOutcome {
         // A browser sends stored passwords along, whichever site asks.
         guard request.origin == nil, request.fetchSite ?? "none" == "none" else {
             return .now(error(403, "requests of web pages are refused"))

@@ -2,7 +2,7 @@ import Glibc
 import Platform
 
 /// Why the admin server cannot listen.
-package struct AdminListenProblem: Error, CustomStringConvertible {
+package struct AdminListenError: Error, CustomStringConvertible {
     package let address: SocketAddress
     package let reason: String
 
@@ -15,14 +15,14 @@ struct AdminListener {
     /// Where it listens, with the port the system chose if 0 was asked for.
     let address: SocketAddress
 
-    static func open(_ wanted: SocketAddress) throws(AdminListenProblem) -> AdminListener {
+    static func open(_ wanted: SocketAddress) throws(AdminListenError) -> AdminListener {
         var hints = addrinfo()
         hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
         let status = getaddrinfo(wanted.host, "\(wanted.port)", &hints, &found)
         guard status == 0, let first = found else {
-            throw AdminListenProblem(address: wanted, reason: String(cString: gai_strerror(status)))
+            throw AdminListenError(address: wanted, reason: String(cString: gai_strerror(status)))
         }
         defer { freeaddrinfo(first) }
         return try listen(first.pointee, wanted)
@@ -31,19 +31,19 @@ struct AdminListener {
     private static func listen(
         _ target: addrinfo,
         _ wanted: SocketAddress
-    ) throws(AdminListenProblem) -> AdminListener {
+    ) throws(AdminListenError) -> AdminListener {
         let type = target.ai_socktype | Int32(SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
         let descriptor = socket(target.ai_family, type, 0)
-        guard descriptor >= 0 else { throw problem(wanted) }
+        guard descriptor >= 0 else { throw makeError(wanted) }
         var on: Int32 = 1
         let size = socklen_t(MemoryLayout<Int32>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, size)
         guard bind(descriptor, target.ai_addr, target.ai_addrlen) == 0,
             Glibc.listen(descriptor, 64) == 0, let port = port(of: descriptor)
         else {
-            let problem = problem(wanted)
+            let failure = makeError(wanted)
             close(descriptor)
-            throw problem
+            throw failure
         }
         return AdminListener(
             descriptor: descriptor,
@@ -51,8 +51,8 @@ struct AdminListener {
         )
     }
 
-    private static func problem(_ address: SocketAddress) -> AdminListenProblem {
-        AdminListenProblem(address: address, reason: String(cString: strerror(errno)))
+    private static func makeError(_ address: SocketAddress) -> AdminListenError {
+        AdminListenError(address: address, reason: String(cString: strerror(errno)))
     }
 
     private static func port(of descriptor: Int32) -> UInt16? {

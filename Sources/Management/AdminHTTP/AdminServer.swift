@@ -82,7 +82,7 @@ package final class AdminServer: Sendable {
         loop: EventLoop,
         platform: any HostPlatform,
         limits: Limits = Limits()
-    ) throws(AdminListenProblem) -> AdminServer {
+    ) throws(AdminListenError) -> AdminServer {
         let listener = try AdminListener.open(address)
         return try start(routes, listener.address, listener.descriptor, loop, platform, limits)
     }
@@ -98,7 +98,7 @@ package final class AdminServer: Sendable {
         loop: EventLoop,
         platform: any HostPlatform,
         limits: Limits = Limits()
-    ) async throws(AdminListenProblem) -> AdminServer {
+    ) async throws(AdminListenError) -> AdminServer {
         let opened = await Task(executorPreference: tlsLoop) {
             Result { () throws(NetworkError) in try tlsLoop.listen(address) }
         }.value
@@ -111,9 +111,9 @@ package final class AdminServer: Sendable {
                 writeTimeout: .seconds(Int64(limits.idleSeconds))
             )
         } catch .cannotListen(_, let reason) {
-            throw AdminListenProblem(address: address, reason: reason)
+            throw AdminListenError(address: address, reason: reason)
         } catch {
-            throw AdminListenProblem(address: address, reason: "\(error)")
+            throw AdminListenError(address: address, reason: "\(error)")
         }
         do {
             let server = try start(routes, listener.listener.address, nil, loop, platform, limits)
@@ -133,7 +133,7 @@ package final class AdminServer: Sendable {
         _ loop: EventLoop,
         _ platform: any HostPlatform,
         _ limits: Limits
-    ) throws(AdminListenProblem) -> AdminServer {
+    ) throws(AdminListenError) -> AdminServer {
         let worker = platform.makeWorker(name: "admin-deadlines")
         let server = AdminServer(address, routes, loop, limits, worker)
         // Released by ``stop()``; a server that is not stopped lives as long as the process.
@@ -153,7 +153,7 @@ package final class AdminServer: Sendable {
         else {
             // The listener is not closed: the library may have done so.
             context.release()
-            throw AdminListenProblem(address: address, reason: "the HTTP server does not start")
+            throw AdminListenError(address: address, reason: "the HTTP server does not start")
         }
         server.state.withLock { $0.daemon = Daemon(pointer: daemon) }
         return server
@@ -229,7 +229,7 @@ package final class AdminServer: Sendable {
         if let response = exchange.response {
             return server.send(response, to: exchange, connection)
         }
-        return server.answer(
+        return server.respond(
             exchange,
             connection,
             path: String(cString: url),
@@ -276,7 +276,7 @@ package final class AdminServer: Sendable {
         relays.withLock { $0[chronik_mhd_descriptor(connection)] }
     }
 
-    private func answer(
+    private func respond(
         _ exchange: Exchange,
         _ connection: OpaquePointer,
         path: String,
@@ -301,7 +301,7 @@ package final class AdminServer: Sendable {
         request.cookies = Self.header("Cookie", of: connection)
         request.fetchSite = Self.header("Sec-Fetch-Site", of: connection)
         request.consoleKey = Self.header("X-Chronik-Console", of: connection)
-        switch routes.answer(request) {
+        switch routes.respond(request) {
         case .now(let response): return send(response, to: exchange, connection)
         case .asking(let ask): return start(exchange, connection, ask, deadlines)
         case .askingStore(let ask): return start(exchange, connection, ask, storeDeadlines)

@@ -14,7 +14,7 @@ final class Exchange: Sendable {
     private enum State {
         case reading
         case waiting(MHDConnection)
-        case answered(@Sendable () -> AdminResponse)
+        case responded(@Sendable () -> AdminResponse)
     }
 
     private let state = Mutex(State.reading)
@@ -34,7 +34,7 @@ final class Exchange: Sendable {
     func settle(_ render: @escaping @Sendable () -> AdminResponse) {
         state.withLock { state in
             guard case .waiting(let connection) = state else { return }
-            state = .answered(render)
+            state = .responded(render)
             MHD_resume_connection(connection.pointer)
         }
     }
@@ -42,7 +42,7 @@ final class Exchange: Sendable {
     /// Writes the answer out, if there is one.
     var response: AdminResponse? {
         let render = state.withLock { state in
-            if case .answered(let render) = state { return Optional(render) }
+            if case .responded(let render) = state { return Optional(render) }
             return nil
         }
         return render?()

@@ -23,7 +23,7 @@ package struct CommandLineParser {
     private let arguments: ParsedArguments
     private let machine: Machine
     private var options: [Assignment] = []
-    private var problems: [String]
+    private var errors: [String]
 
     private var isCheck: Bool { arguments[ServerCommands.check] }
 
@@ -57,14 +57,14 @@ package struct CommandLineParser {
             readFile: readFile,
             addresses: addresses
         )
-        let (request, problems, _) = Program(ServerCommands.program, version: version).read(
+        let (request, errors, _) = Program(ServerCommands.program, version: version).read(
             arguments
         )
         switch request {
         case .print(let text): return .print(text)
         case .run(let parsed):
             if parsed[ServerCommands.reference] { return .print(ReferencePage.text()) }
-            var parser = Self(arguments: parsed, machine: machine, problems: problems.map(describe))
+            var parser = Self(arguments: parsed, machine: machine, errors: errors.map(describe))
             for entry in parsed.entries { parser.read(entry) }
             return try parser.result()
         }
@@ -73,8 +73,8 @@ package struct CommandLineParser {
     // MARK: Arguments
 
     /// Without the stray words that may be secrets.
-    private static func describe(_ problem: ArgumentError) -> String {
-        switch problem {
+    private static func describe(_ failure: ArgumentError) -> String {
+        switch failure {
         case .missingCommand:
             "no command given; expected chronik-server standalone, cluster or start, or --help"
         case .unknownCommand(let word, let previous, let names):
@@ -82,7 +82,7 @@ package struct CommandLineParser {
         case .unexpectedArgument(let word, let previous):
             "\(ArgumentError.unexpectedArgument(shown(word, after: previous), previous: ""))"
         case .misplacedOption(let name, _, _): "\(ArgumentError.unknownOption(name, among: []))"
-        default: "\(problem)"
+        default: "\(failure)"
         }
     }
 
@@ -109,13 +109,13 @@ package struct CommandLineParser {
     private mutating func readPair(_ pair: String) {
         let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2 else {
-            problems.append("--set \(Self.shown(pair)): expected KEY=VALUE")
+            errors.append("--set \(Self.shown(pair)): expected KEY=VALUE")
             return
         }
         let key = String(parts[0])
         guard let setting = ServerSettings.named(key) else {
             let near = Spelling.suggestion(for: key, among: ServerSettings.names)
-            problems.append("--set \(Self.shown(pair)): unknown setting \(key)\(near)")
+            errors.append("--set \(Self.shown(pair)): unknown setting \(key)\(near)")
             return
         }
         let name = "--set \(key)"
@@ -127,7 +127,7 @@ package struct CommandLineParser {
     // MARK: What follows
 
     private func result() throws(ConfigurationError) -> Invocation {
-        var problems = problems
+        var errors = errors
         let file =
             arguments[ServerCommands.config] ?? machine.variable(EnvironmentSettings.fileVariable)
             ?? ImageLayout(on: machine)?.mountedConfiguration
@@ -137,7 +137,7 @@ package struct CommandLineParser {
             do {
                 parsed = try ConfigurationFile(machine.readFile(path), path: path)
             } catch {
-                problems += error.problems
+                errors += error.errors
             }
         }
         var layers = ConfigurationLayers(file: parsed, options: options, on: machine)
@@ -145,8 +145,8 @@ package struct CommandLineParser {
         if command != "standalone" { layers.adoptQuorum() }
         let isOffline = !isCheck && !["standalone", "cluster", "start", "try"].contains(command)
         // Without the file, or with a misread option, further checks would only mislead.
-        guard problems.isEmpty, !isOffline || layers.problems.isEmpty else {
-            throw ConfigurationError(problems + layers.problems)
+        guard errors.isEmpty, !isOffline || layers.errors.isEmpty else {
+            throw ConfigurationError(errors + layers.errors)
         }
         switch command {
         case DirectoryCommand.inspect.name where !isCheck: return directory(.inspect, layers)
@@ -184,7 +184,7 @@ package struct CommandLineParser {
         layers.refuseClusterSettings()
         layers.checkTogether()
         layers.checkProtections(nodeCount: 1)
-        let store = try verify(layers, after: given.problems)
+        let store = try verify(layers, after: given.errors)
         if isCheck {
             return .print(
                 CheckedConfiguration.effective(
@@ -210,10 +210,10 @@ package struct CommandLineParser {
         layers.checkProtections(nodeCount: isJoining ? nil : resolved?.nodes.count)
         let store = try verify(
             layers,
-            after: given.problems,
-            cluster: layers.hasValidNodes ? resolution.problems : []
+            after: given.errors,
+            cluster: layers.hasValidNodes ? resolution.errors : []
         )
-        guard var resolved else { throw ConfigurationError(resolution.problems) }
+        guard var resolved else { throw ConfigurationError(resolution.errors) }
         resolved.server.protection = layers.configuration.protection
         resolved.server.cluster.secret = layers.configuration.cluster.secret
         let warnings = layers.warnings + resolution.warnings
@@ -236,15 +236,15 @@ package struct CommandLineParser {
         after ofValues: [String],
         cluster: [String] = []
     ) throws(ConfigurationError) -> String {
-        var further = cluster + layers.problems.dropFirst(ofValues.count)
+        var further = cluster + layers.errors.dropFirst(ofValues.count)
         var remark = ""
-        do { try checkFiles(layers.configuration) } catch { further += error.problems }
+        do { try checkFiles(layers.configuration) } catch { further += error.errors }
         do { remark = try checkObjectStore(layers.configuration) } catch {
-            further += error.problems
+            further += error.errors
         }
         // Only a refusal among `ofValues` hides anything, so nothing hidden lets a node start.
-        let problems = ofValues + further.filter { !layers.followsFromRefusal($0) }
-        guard problems.isEmpty else { throw ConfigurationError(problems) }
+        let errors = ofValues + further.filter { !layers.followsFromRefusal($0) }
+        guard errors.isEmpty else { throw ConfigurationError(errors) }
         return remark
     }
 
@@ -259,16 +259,16 @@ package struct CommandLineParser {
 
     /// Files that a start would read, before anything is started.
     private func checkFiles(_ configuration: ServerConfiguration) throws(ConfigurationError) {
-        var problems = configuration.secretFileErrors(machine.readFile)
+        var errors = configuration.secretFileErrors(machine.readFile)
         do {
             _ = try configuration.readAdminToken(machine.readFile)
         } catch {
-            problems += error.problems
+            errors += error.errors
         }
         do {
             _ = try configuration.cluster.secret.read(machine.readFile)
         } catch {
-            problems += error.problems
+            errors += error.errors
         }
         let files = [
             ("raft.tls.cert.file", configuration.cluster.tlsCertificateFile),
@@ -281,11 +281,11 @@ package struct CommandLineParser {
             do {
                 _ = try machine.readFile(path)
             } catch {
-                problems.append("\(key): \(error.message)")
+                errors.append("\(key): \(error.message)")
             }
         }
         // A start reads these itself, and knows more about what is wrong with them.
-        if isCheck { problems += TLSChecks.fileErrors(of: configuration, on: machine) }
-        guard problems.isEmpty else { throw ConfigurationError(problems) }
+        if isCheck { errors += TLSChecks.fileErrors(of: configuration, on: machine) }
+        guard errors.isEmpty else { throw ConfigurationError(errors) }
     }
 }

@@ -6,16 +6,16 @@ import Platform
 package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
     package static let exitCode: Int32 = 78
 
-    package let problems: [String]
+    package let errors: [String]
 
-    package init(_ problems: [String]) {
-        precondition(!problems.isEmpty, "an error without a problem")
+    package init(_ errors: [String]) {
+        precondition(!errors.isEmpty, "an error without a problem")
         // They quote what was written, which may hold line breaks.
-        self.problems = problems.map(Logger.escapingControls)
+        self.errors = errors.map(Logger.escapingControls)
     }
 
-    package init(_ problem: String) { self.init([problem]) }
+    package init(_ failure: String) { self.init([failure]) }
 
-    package var message: String { problems.joined(separator: "\n") }
+    package var message: String { errors.joined(separator: "\n") }
     package var description: String { message }
 }

@@ -6,7 +6,7 @@ import Platform
 /// would be right, and none hides another.
 struct ConfigurationLayers {
     private(set) var configuration = ServerConfiguration()
-    private(set) var problems: [String] = []
+    private(set) var errors: [String] = []
     /// The `[[nodes]]` of the file.
     let nodes: NodeEntries
 
@@ -56,7 +56,7 @@ struct ConfigurationLayers {
         providers = ConfigProviders(kafkaOnly, on: machine)
         bitnami = readsVariables ? BitnamiImage(machine: machine) : nil
         kafkaOnly.used.formUnion(providers.usedKeys)
-        problems = kafkaOnly.problems
+        errors = kafkaOnly.errors
         configuration.memoryBytes = ServerConfiguration.defaultMemory(under: machine.memoryLimit)
         apply(defaults) { [sources] in !ImageLayout.isReplaced($0, by: sources) }
         for source in sources { apply(source) { _ in true } }
@@ -69,11 +69,11 @@ struct ConfigurationLayers {
         fill(from: KafkaAddresses(configuration: configuration, keys: kafkaOnly).hostsAndPorts)
         fill(from: KafkaValues.timestampLimits(in: kafkaOnly))
         if let image { fill(from: image.volume(for: configuration)) }
-        if let error = image?.abandonedDataError(for: configuration) { problems.append(error) }
+        if let error = image?.abandonedDataError(for: configuration) { errors.append(error) }
         if readsVariables, !environment.ignoredKafkaWarnings.isEmpty,
             let error = image?.undecidedVariablesError(for: configuration)
         {
-            problems.append(error)
+            errors.append(error)
         }
         let security = KafkaSecurityKeys(
             kafkaOnly,
@@ -81,7 +81,7 @@ struct ConfigurationLayers {
             completing: &configuration,
             on: machine
         )
-        problems += security.errors
+        errors += security.errors
         notes += security.warnings
     }
 
@@ -102,7 +102,7 @@ struct ConfigurationLayers {
     }
 
     private mutating func apply(_ source: SettingSource, where counts: (String) -> Bool) {
-        problems += source.problems
+        errors += source.errors
         notes += source.warnings
         kafkaOnly.used.formUnion(source.usedKeys)
         for given in source.assignments where counts(given.setting.key) {
@@ -112,7 +112,7 @@ struct ConfigurationLayers {
                 try set(resolved)
             } catch {
                 refusedKeys.insert(given.setting.key)
-                problems.append("\(given.subject) is \(given.quotedValue); \(error.message)")
+                errors.append("\(given.subject) is \(given.quotedValue); \(error.message)")
             }
         }
     }
@@ -135,15 +135,15 @@ struct ConfigurationLayers {
     }
 
     /// Whether a problem may be no more than the consequence of a value that was refused.
-    func followsFromRefusal(_ problem: String) -> Bool {
+    func followsFromRefusal(_ failure: String) -> Bool {
         let aboutListeners = ["listen.addr", "advertised.addr", "listener.security.protocol.map"]
-        return refusedKeys.contains { problem.contains($0) }
-            || (!refusedKeys.isDisjoint(with: aboutListeners) && problem.contains("listener"))
+        return refusedKeys.contains { failure.contains($0) }
+            || (!refusedKeys.isDisjoint(with: aboutListeners) && failure.contains("listener"))
     }
 
     /// Whether what says who the nodes are could be read.
     var hasValidNodes: Bool {
-        nodes.problems.isEmpty && refusedKeys.isDisjoint(with: ["node.id", "peers", "join"])
+        nodes.errors.isEmpty && refusedKeys.isDisjoint(with: ["node.id", "peers", "join"])
     }
 
     private mutating func path(_ given: Assignment) throws(ConfigurationError) -> String {
@@ -225,14 +225,14 @@ struct ConfigurationLayers {
             {
                 continue
             }
-            problems.append(
+            errors.append(
                 "\(key) (\(origin)) is for nodes of a cluster; a standalone node does not use it"
                     + (kafkaOnly.entry("zookeeper.connect") == nil
                         ? "" : "; " + Self.withoutZooKeeper)
             )
         }
         if let entry = nodes.entries.first {
-            problems.append(
+            errors.append(
                 "[[nodes]] (\(entry.origin)) are for a cluster; a standalone node does not use them"
             )
         }
@@ -283,26 +283,26 @@ struct ConfigurationLayers {
             configuration.sasl.timeoutMilliseconds += delay
         }
         let it = configuration
-        problems += ListenerChecks(configuration: it, kafka: listeners).problems
-        problems += it.exposure.problems + it.adminTLSOptions.contradictions
+        errors += ListenerChecks(configuration: it, kafka: listeners).errors
+        errors += it.exposure.errors + it.adminTLSOptions.contradictions
         if it.walFileBytes > it.walTotalBytes / 2 {
-            problems.append(
+            errors.append(
                 "wal.file.bytes is \(ByteSize.text(it.walFileBytes)); expected at most half of "
                     + "wal.total.bytes, which is \(ByteSize.text(it.walTotalBytes))"
             )
         }
         if it.groupMinSessionTimeoutMilliseconds > it.groupMaxSessionTimeoutMilliseconds {
-            problems.append(
+            errors.append(
                 "group.min.session.timeout.ms is \(it.groupMinSessionTimeoutMilliseconds); expected "
                     + "at most group.max.session.timeout.ms, which is "
                     + "\(it.groupMaxSessionTimeoutMilliseconds)"
             )
         }
-        problems += TLSChecks(it).errors + nodeTraffic.errors
-        problems += it.saslErrors + it.oidcErrors + kafkaOnly.securityErrors(with: it.listeners)
-        problems += it.groupOptions.contradictions + it.objectStoreContradictions
+        errors += TLSChecks(it).errors + nodeTraffic.errors
+        errors += it.saslErrors + it.oidcErrors + kafkaOnly.securityErrors(with: it.listeners)
+        errors += it.groupOptions.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
-            problems.append(
+            errors.append(
                 "log.cleaner.min.compaction.lag.ms is \(it.cleanerMinLagMilliseconds); expected at "
                     + "most log.cleaner.max.compaction.lag.ms, which is \(maxLag)"
             )
@@ -321,7 +321,7 @@ struct ConfigurationLayers {
         if !unmet.isEmpty, machine.hasData(in: configuration.dataDirectory) {
             notes += unmet
         } else {
-            problems += unmet
+            errors += unmet
         }
         configuration.protection.unmet =
             unmet + asked.limits + PortExposure(configuration: configuration).localBypass

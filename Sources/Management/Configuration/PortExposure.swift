@@ -3,7 +3,7 @@ import Security
 
 /// The check of a node's ports: ``PortExposure``, or ``TrialMode``'s.
 protocol ExposureCheck {
-    var problems: [String] { get }
+    var errors: [String] { get }
     var warnings: [String] { get }
 }
 
@@ -12,7 +12,7 @@ struct PortExposure: ExposureCheck {
     let configuration: ServerConfiguration
 
     /// Ports that would let others past the authentication of clients, or change the cluster.
-    var problems: [String] {
+    var errors: [String] {
         var found: [String] = []
         if let raft = openRaftAddress, configuration.authenticationIsOn, !admitsAllAsSuperUser {
             let remedy =
@@ -43,7 +43,7 @@ struct PortExposure: ExposureCheck {
                     + "or a listener that authenticates clients"
             )
         }
-        return found + configuration.registryLoginProblems
+        return found + configuration.registryLoginErrors
     }
 
     var warnings: [String] {

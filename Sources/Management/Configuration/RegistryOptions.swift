@@ -49,7 +49,7 @@ extension ServerConfiguration {
             .map(\.name)
     }
 
-    var registryLoginProblems: [String] {
+    var registryLoginErrors: [String] {
         (registry.loginListeners ?? []).compactMap { name in
             let prefix = "schema.registry.login.listeners names \(name)"
             guard let listener = listenersWithApplicationLogins.first(where: { $0.name == name })

@@ -110,9 +110,9 @@ extension ServerConfiguration {
     /// What is wrong with those files.
     func secretFileErrors(_ readFile: (String) throws(ConfigurationError) -> String) -> [String] {
         var errors: [String] = []
-        do { _ = try readBootstrapUser(readFile) } catch { errors += error.problems }
-        do { _ = try readEncryptionKey(readFile) } catch { errors += error.problems }
-        do { _ = try firstUsers() } catch { errors += error.problems }
+        do { _ = try readBootstrapUser(readFile) } catch { errors += error.errors }
+        do { _ = try readEncryptionKey(readFile) } catch { errors += error.errors }
+        do { _ = try firstUsers() } catch { errors += error.errors }
         return errors
     }
 }

@@ -53,7 +53,7 @@ struct TrialMode: ExposureCheck {
         return it
     }
 
-    var problems: [String] {
+    var errors: [String] {
         let changed = configuration.changedKeys.filter { key in
             Self.refusedKeys.contains { key == $0 || key.hasSuffix("." + $0) }
         }

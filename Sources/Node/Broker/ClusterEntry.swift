@@ -84,7 +84,7 @@ struct ClusterEntry {
     }
 
     /// An offline replica follows nothing, so the node would never have the current users and ACLs.
-    private func checkMetadataReplica() async throws(NodeProblem) {
+    private func checkMetadataReplica() async throws(NodeError) {
         guard let fault = await metadata.fault else { return }
         if fault is UnreadableMetadata || fault is WrittenByLaterVersion {
             throw .unreadableMetadata("\(fault)")
@@ -139,7 +139,7 @@ struct ClusterEntry {
         do {
             try await lifecycle.register(in: metadata)
         } catch {
-            throw NodeProblem.notRegistered(boot.nodeID, error)
+            throw NodeError.notRegistered(boot.nodeID, error)
         }
         if await metadata.waitForFirstRecord() { try await rememberRegistration() }
         await network?.generations.registered()
@@ -176,19 +176,19 @@ struct ClusterEntry {
             settings.cluster.map { $0.seeds.isEmpty ? $0.nodes.map(\.id) : [] } ?? [boot.nodeID]
         let remembered = try await follower.takeMetadata(voters: voters)
         if network == nil, remembered?.hasOtherVoters(than: environment.replicaID) == true {
-            throw NodeProblem.belongsToCluster(settings.broker.dataDirectory)
+            throw NodeError.belongsToCluster(settings.broker.dataDirectory)
         }
         guard remembered != nil || !boot.directory.properties.isRegistered else {
             let path = settings.broker.dataDirectory
-            throw network == nil ? NodeProblem.logGone(path) : .logGoneOf(boot.nodeID, path)
+            throw network == nil ? NodeError.logGone(path) : .logGoneOf(boot.nodeID, path)
         }
         let formation = try await control.openNetwork()
-        var beginning = PartitionBeginning.founder(voters: voters)
+        var beginning = PartitionBeginning.initialVoter(voters: voters)
         var votedUpTo = Term.zero
         if remembered == nil {
             if network != nil { settings.startup.enter(.formingCluster) }
             if boot.directory.properties.recovery?.metadataSource == boot.nodeID {
-                beginning = .founder(voters: [boot.nodeID])
+                beginning = .initialVoter(voters: [boot.nodeID])
             } else if let formation, formation.network.settings.replacesEmptyDisk {
                 let replacement = EmptyDiskReplacement(
                     formation: formation,
@@ -211,7 +211,7 @@ struct ClusterEntry {
             rollback: boot.rollback
         )
         // What a joiner is told first happened long ago.
-        if case .joiner = beginning { return true }
+        if case .addedReplica = beginning { return true }
         return remembered != nil || boot.rollback != nil
     }
 

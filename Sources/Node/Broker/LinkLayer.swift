@@ -36,7 +36,7 @@ extension LinkService {
 }
 
 extension TopicCreator: OnDemandTopics {
-    package func create(_ topic: InternalTopic) async throws(MetadataProblem) {
+    package func create(_ topic: InternalTopic) async throws(MetadataError) {
         try await createOnDemand(topic.rawValue)
     }
 }

@@ -50,7 +50,7 @@ struct NodeBoot {
             ?? ClusterDescription.read(in: settings.broker.dataDirectory, platform.files)?.list
             ?? MemberList()
         if members.hasRemoved(directory.directoryID) {
-            throw NodeProblem.removed(settings.broker.nodeID)
+            throw NodeError.removed(settings.broker.nodeID)
         }
         let supported = settings.broker.maxFeatureLevel
         try directory.checkFeatureLevel(supported)

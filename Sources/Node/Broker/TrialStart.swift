@@ -7,7 +7,7 @@ enum TrialStart {
     /// Refuses data that had a login, or is a cluster's.
     ///
     /// `image` must be current, and not yet have this start's registration.
-    static func check(_ image: MetadataImage, at path: String) throws(DataDirectoryProblem) {
+    static func check(_ image: MetadataImage, at path: String) throws(DataDirectoryError) {
         // A standalone node registers without a Raft port.
         let isOfCluster = image.brokers.contains { $0.registration.raft.port != 0 }
         let checks: [(holds: Bool, finding: String)] = [
@@ -20,7 +20,7 @@ enum TrialStart {
         ]
         let findings = checks.filter(\.holds).map(\.finding)
         guard !findings.isEmpty else { return }
-        throw DataDirectoryProblem(
+        throw DataDirectoryError(
             "the data directory \(path) \(findings.joined(separator: " and ")), and `try` would open"
                 + " it to everybody; run `chronik-server start` with its settings, or try with"
                 + " another --data-dir"

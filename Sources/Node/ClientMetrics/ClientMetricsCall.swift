@@ -10,7 +10,7 @@ import Platform
 ///     | error i16 | age in ms i64 | interval in ms i32 | series i32 | values u16, and for each its
 ///     name, topic and attributes as short texts | is counter u8 | the bits of a double u64
 package struct ClientReport: Equatable, Sendable {
-    package enum State: UInt8, Sendable { case pushing, refused, silent, closed }
+    package enum State: UInt8, Sendable { case pushing, refused, unresponsive, closed }
 
     package struct Value: Equatable, Sendable {
         package let key: SeriesKey
@@ -33,7 +33,7 @@ package struct ClientReport: Equatable, Sendable {
         (self.id, origin, error) = (id, instance.origin, instance.error)
         state =
             if instance.phase == .terminated { .closed } else if instance.isOverdue(at: now) {
-                .silent
+                .unresponsive
             } else { instance.error == .none ? .pushing : .refused }
         ageMilliseconds = max(0, now - instance.pushedAt) / 1_000_000
         intervalMilliseconds = instance.intervalMilliseconds

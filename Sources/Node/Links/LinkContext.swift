@@ -28,22 +28,22 @@ struct LinkContext: Sendable {
     /// The outcome of each item of the request.
     func outcomes(
         of request: MetadataCommand.Request
-    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
-        let answer = try await cluster.metadata.write(MetadataCommand(request))
-        guard case .outcomes(let outcomes) = answer else { throw answer.problem }
+    ) async throws(MetadataError) -> [MetadataResult.Outcome] {
+        let response = try await cluster.metadata.write(MetadataCommand(request))
+        guard case .outcomes(let outcomes) = response else { throw response.failure }
         return outcomes
     }
 
-    func write(_ request: MetadataCommand.Request) async throws(MetadataProblem) {
+    func write(_ request: MetadataCommand.Request) async throws(MetadataError) {
         let refusal = try await outcomes(of: request).first { $0.code != .none }
-        if let refusal { throw MetadataProblem(refusal) }
+        if let refusal { throw MetadataError(refusal) }
     }
 
     func transition(
         _ topics: [MirroredTopic],
         on terms: PromotionTerms? = nil,
         to state: (MirroredTopic) -> TopicMirror.State
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         guard let link = topics.first?.link else { return }
         let steps = topics.map {
             LinkCommand.Transition($0.topic.id, from: $0.mirror.state, to: state($0))
@@ -53,7 +53,7 @@ struct LinkContext: Sendable {
         )
     }
 
-    func fail(_ topic: MirroredTopic, because reason: String) async throws(MetadataProblem) {
+    func fail(_ topic: MirroredTopic, because reason: String) async throws(MetadataError) {
         try await write(.link(.fail(topicID: topic.topic.id, reason: reason)))
         log.error(
             "a mirrored topic has failed",
@@ -85,12 +85,12 @@ extension [String] {
 func isTransient(_ error: any Error) -> Bool {
     switch error {
     case let error as ClientError: error.isRetriable || error.code?.isTransient == true
-    case let problem as MetadataProblem: problem.code.isRetriable || problem.code.isTransient
+    case let failure as MetadataError: failure.code.isRetriable || failure.code.isTransient
     default: false
     }
 }
 
 /// An error's sentence.
 func message(of error: any Error) -> String {
-    LinkError((error as? MetadataProblem)?.message ?? "\(error)").description
+    LinkError((error as? MetadataError)?.message ?? "\(error)").description
 }

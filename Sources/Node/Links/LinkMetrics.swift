@@ -15,7 +15,7 @@ final class LinkMetrics: Sendable {
         /// The rest only on the metadata leader.
         var topics: [(state: String, count: Int)] = []
         var followedAt: Int64?
-        var problems: Int?
+        var issues: Int?
 
         /// `partitions` are the mirrors that this node leads.
         init(link: String, partitions: [MirrorStatus]) {
@@ -62,7 +62,7 @@ final class LinkMetrics: Sendable {
             "When topics and positions last followed the source; on the metadata leader."
         ) { $0.followedAt.map { Double($0) / 1_000 } }
         gauge("chronik_link_problems", "What does not follow the source; on the metadata leader.") {
-            $0.problems.map(Double.init)
+            $0.issues.map(Double.init)
         }
         registry.collected(
             "chronik_link_topics",

@@ -81,7 +81,7 @@ final class LinkMonitor: Sendable {
             var found = Self.conditions(
                 .warning,
                 "link_delayed",
-                silence(of: led) + entry.problems + LocalMirrors.delays(in: led),
+                silence(of: led) + entry.issues + LocalMirrors.delays(in: led),
                 of: link
             )
             if isLeader {
@@ -89,7 +89,7 @@ final class LinkMonitor: Sendable {
                     (name, topics.count { $0.stateName == name })
                 }
                 reading.followedAt = entry.followedAt
-                reading.problems = entry.problems.count
+                reading.issues = entry.issues.count
                 found += Self.conditions(
                     .warning,
                     "link_paused",
@@ -119,12 +119,12 @@ final class LinkMonitor: Sendable {
     /// Since when partitions that should be copied have not heard from the source.
     private func silence(of fetched: [MirrorStatus]) -> [String] {
         let overdue = context.loop.clock.wallMilliseconds - Self.maxSilence
-        let silent = fetched.filter {
+        let unresponsive = fetched.filter {
             $0.lag == nil && ($0.delay != nil || $0.lastContact ?? .max < overdue)
         }
-        guard !silent.isEmpty else { return [] }
-        let contact = Self.lastContact(silent.map(\.lastContact).oldest)
-        return ["the lag of \(counted(silent.count, "partition")) is unknown; \(contact)"]
+        guard !unresponsive.isEmpty else { return [] }
+        let contact = Self.lastContact(unresponsive.map(\.lastContact).oldest)
+        return ["the lag of \(counted(unresponsive.count, "partition")) is unknown; \(contact)"]
     }
 
     private static func pause(of topics: [MirroredTopic], lastContact time: Int64?) -> [String] {
@@ -146,10 +146,10 @@ final class LinkMonitor: Sendable {
     private static func conditions(
         _ severity: NodeCondition.Severity,
         _ kind: String,
-        _ problems: [String],
+        _ issues: [String],
         of link: ClusterLink
     ) -> [NodeCondition] {
-        problems.abridged(to: maxConditions).map {
+        issues.abridged(to: maxConditions).map {
             NodeCondition(severity: severity, kind: kind, message: "link \(link.name): \($0)")
         }
     }

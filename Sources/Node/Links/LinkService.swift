@@ -56,7 +56,7 @@ package actor LinkService: LoopActor, LinkBackend {
             cluster: cluster,
             mirrors: mirrors,
             lastBatches: LastBatches(cluster: cluster, connector: connector),
-            board: ProblemBoard()
+            board: LinkIssues()
         )
         context = LinkContext(
             cluster: cluster,
@@ -135,7 +135,7 @@ package actor LinkService: LoopActor, LinkBackend {
         }
     }
 
-    private var board: ProblemBoard { context.mirrors.local.board }
+    private var board: LinkIssues { context.mirrors.local.board }
 
     private func startJobs(of link: ClusterLink, in image: MetadataImage) -> [Job] {
         let context = context
@@ -244,8 +244,8 @@ package actor LinkService: LoopActor, LinkBackend {
             return try await LinkAdmin(context: context, audience: audience).respond(to: request)
         } catch let error as ConsoleError {
             throw error
-        } catch let problem as MetadataProblem {
-            throw ConsoleError(Self.status(of: problem.code), problem.message)
+        } catch let failure as MetadataError {
+            throw ConsoleError(Self.status(of: failure.code), failure.message)
         } catch let error as ClientError {
             throw ConsoleError(502, "the source cannot be used: \(message(of: error))")
         } catch {

@@ -126,7 +126,7 @@ final class BrokerFetcher: @unchecked Sendable {
             if uncommittedBytes >= Self.responsesInFlight * max(share, limits.lowerBound) {
                 await committed.wait()
             } else if budget.isExhausted {
-                await budget.waitForRoom()
+                await budget.waitForCapacity()
             } else if let rate = router.environment.sources.bytesPerSecond(of: router.link) {
                 let now = clock.monotonicNanoseconds
                 let wait = router.environment.spend(0, of: router.link, rate: rate, at: now)
@@ -154,12 +154,12 @@ final class BrokerFetcher: @unchecked Sendable {
         let timeout = settings.requestTimeout + throttleTime
         let response = try await connection.call(request, version: version, timeout: timeout)
         throttleTime = .milliseconds(Int64(min(max(0, response.throttleTimeMs), 600_000)))
-        guard let answers = session?.take(response) else {
+        guard let responses = session?.take(response) else {
             if isIncremental { return }
             throw .errorCode(response.errorCode, "Fetch from \(address)")
         }
-        for answer in answers { mirrors.activate(answer.position.partition) }
-        let (hasAdvanced, bytes) = await take(answers, fetchedAt: time)
+        for reply in responses { mirrors.activate(reply.position.partition) }
+        let (hasAdvanced, bytes) = await take(responses, fetchedAt: time)
         finishFetch(sentAt: time, throttle: response.throttleTimeMs, hadSpace: bytes < maxBytes / 2)
         // A source that does not wait for records must not keep the loop busy.
         if !hasAdvanced { await shard.loop.sleep(nanoseconds: Self.idlePause) }
@@ -177,7 +177,7 @@ final class BrokerFetcher: @unchecked Sendable {
             let uncompared = mirror.uncompared
             if mirror.position.map(session.isUnchanged) == true {
                 if uncompared == nil {
-                    mirror.heard(at: time)
+                    mirror.recordContact(at: time)
                     if mirror.isSettled { settled.append(mirror) }
                 } else {
                     mirror.awaitsComparison(at: time)
@@ -203,11 +203,11 @@ final class BrokerFetcher: @unchecked Sendable {
 
     /// `hasAdvanced` says that the response had a new batch, or one to compare.
     private func take(
-        _ answers: [SourceSession.Answer],
+        _ responses: [SourceSession.FetchResult],
         fetchedAt time: Int64
     ) async -> (hasAdvanced: Bool, bytes: Int) {
         var (arrivals, overlaps, bytes): ([Arrival], [Arrival], Int) = ([], [], 0)
-        for (position, data) in answers {
+        for (position, data) in responses {
             let records = data.records?.joined() ?? ByteSlice()
             defer { bytes += records.count }
             guard let mirror = mirrors[position.partition], mirror.position == position,
@@ -382,7 +382,8 @@ final class BrokerFetcher: @unchecked Sendable {
             router?.postpone(mirror, because: reason)
             return
         }
-        if !intake.batches.isEmpty, let reason = lackOfRoom(mirror.partition, isAdmitted, on: shard)
+        if !intake.batches.isEmpty,
+            let reason = capacityShortage(mirror.partition, isAdmitted, on: shard)
         {
             // That may free the space.
             if intake.failure == nil { mirror.followStart() }
@@ -401,7 +402,7 @@ final class BrokerFetcher: @unchecked Sendable {
         if let failure = intake.failure {
             router?.suspect(mirror, of: failure)
         } else {
-            mirror.heard(at: time)
+            mirror.recordContact(at: time)
         }
     }
 
@@ -412,13 +413,13 @@ final class BrokerFetcher: @unchecked Sendable {
         if bytes < 0 { committed.fire() }
     }
 
-    private func lackOfRoom(
+    private func capacityShortage(
         _ partition: Partition,
         _ isAdmitted: Bool,
         on shard: isolated PartitionShard
     ) -> String? {
-        if let problem = shard.refusal(by: partition, isMarker: false, isAdmitted) {
-            return "on this cluster, \(problem.message ?? "the partition takes no records")"
+        if let failure = shard.refusal(by: partition, isMarker: false, isAdmitted) {
+            return "on this cluster, \(failure.message ?? "the partition takes no records")"
         }
         let aborted = partition.log.producers.transactions.aborted.count
         if aborted >= TransactionState.maxAborted {

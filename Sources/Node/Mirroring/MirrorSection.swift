@@ -33,7 +33,7 @@ package struct MirrorSection: PartitionState {
 
     package func rules(under configuration: EffectiveTopicConfiguration) -> PartitionRules {
         var rules = PartitionRules()
-        rules.appendRefusal = AppendProblem(ofMirror: configuration.mirror?.state, log: checkpoint)
+        rules.appendRefusal = AppendError(ofMirror: configuration.mirror?.state, log: checkpoint)
         rules.checksSequences = checkpoint?.isPromoted != false
         rules.endOfForeignEpoch = checkpoint?.end(ofSourceEpoch:)
         return rules
@@ -61,7 +61,7 @@ extension PartitionCommand {
     }
 }
 
-extension AppendProblem {
+extension AppendError {
     /// Why only its link may change a partition; `nil` if others may.
     ///
     /// Either side suffices: a node's metadata may be older than the partition's log, or newer.

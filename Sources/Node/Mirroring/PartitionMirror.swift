@@ -97,7 +97,7 @@ final class PartitionMirror: @unchecked Sendable {
 
     var needsAudit: Bool { lineage.history.doubtBefore > 0 && end >= source.end }
 
-    /// After ``heard(at:)``: whether further calls would do nothing but note their time, as long as
+    /// After ``livePeers(at:)``: whether further calls would do nothing but note their time, as long as
     /// nothing changes at the source or here.
     var isSettled: Bool {
         hasBegun && end >= source.end && uncompared == nil && !lineage.history.mustCompare
@@ -307,8 +307,8 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// The source has answered a fetch that was sent at `time`.
-    func heard(at time: Int64) {
-        source.heard(at: time, now: clock.monotonicNanoseconds, logEnd: end)
+    func recordContact(at time: Int64) {
+        source.recordContact(at: time, now: clock.monotonicNanoseconds, logEnd: end)
         followStart()
         guard var current = checkpoint, let interval = completenessInterval,
             source.completeAt - current.completeAt > interval

@@ -31,7 +31,7 @@ package struct SourcePosition: Sendable, Equatable {
 ///
 /// A broker that grants no session gets full requests.
 package struct SourceSession {
-    package typealias Answer = (position: SourcePosition, data: FetchResponse.PartitionData)
+    package typealias FetchResult = (position: SourcePosition, data: FetchResponse.PartitionData)
 
     /// From this version on a fetch names topics by ID, so a re-created one is never read.
     private static let firstWithTopicIDs: Int16 = 13
@@ -52,7 +52,7 @@ package struct SourceSession {
     /// Since the last request.
     private var refreshed: Set<TopicPartition> = []
     /// The partitions of the last response; `nil` if it says nothing about the others.
-    private var answered: Set<TopicPartition>?
+    private var responded: Set<TopicPartition>?
 
     package init(newestVersion: Int16) {
         self.newestVersion = newestVersion
@@ -150,9 +150,9 @@ package struct SourceSession {
     /// `nil` if the broker has lost the session; the next request begins another.
     package mutating func take(
         _ response: FetchResponse
-    ) -> [Answer]? {
+    ) -> [FetchResult]? {
         let isIncremental = epoch > 0 && response.sessionId != 0
-        answered = nil
+        responded = nil
         guard response.errorCode == 0 else {
             (id, epoch) = (0, 0)
             return nil
@@ -164,8 +164,8 @@ package struct SourceSession {
         }
         var seen: Set<TopicPartition> = []
         // A throttled response is empty whatever has changed.
-        defer { if isIncremental, response.throttleTimeMs == 0 { answered = seen } }
-        return response.responses.flatMap { topic -> [Answer] in
+        defer { if isIncremental, response.throttleTimeMs == 0 { responded = seen } }
+        return response.responses.flatMap { topic -> [FetchResult] in
             let name = version >= Self.firstWithTopicIDs ? names[topic.topicId] : topic.topic
             return topic.partitions.compactMap { data in
                 let id = TopicPartition(topic: name ?? "", partition: data.partitionIndex)
@@ -176,10 +176,10 @@ package struct SourceSession {
     }
 
     /// Whether the last response has said that the partitions which it left out have not changed.
-    package var reportsChanges: Bool { answered != nil }
+    package var reportsChanges: Bool { responded != nil }
 
     /// Whether the last response has said that nothing has changed at this position.
     package func isUnchanged(_ position: SourcePosition) -> Bool {
-        sent[position.partition] == position && answered?.contains(position.partition) == false
+        sent[position.partition] == position && responded?.contains(position.partition) == false
     }
 }

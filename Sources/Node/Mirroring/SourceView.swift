@@ -53,7 +53,7 @@ final class SourceView {
     private var suspected: (kind: MirrorFailure.Kind, logEnd: Int64)?
     private(set) var failure: MirrorFailure?
 
-    /// While the partition is idle: stands for a call of ``heard(at:now:logEnd:)`` per response.
+    /// While the partition is idle: stands for a call of ``livePeers(at:now:logEnd:)`` per response.
     private var contact: SessionContact?
 
     var isIdle: Bool { contact != nil }
@@ -68,7 +68,7 @@ final class SourceView {
 
     private func readContact() {
         guard let contact else { return }
-        heard(at: contact.time, now: contact.arrival, logEnd: end)
+        recordContact(at: contact.time, now: contact.arrival, logEnd: end)
         if contact.throttleMilliseconds > 0 { throttled(for: contact.throttleMilliseconds) }
     }
 
@@ -99,7 +99,7 @@ final class SourceView {
     }
 
     /// The log has taken what a fetch that was sent at `time` has brought.
-    func heard(at time: Int64, now: Int64, logEnd: Int64) {
+    func recordContact(at time: Int64, now: Int64, logEnd: Int64) {
         sawEnd(at: time, now: now)
         (delay, backoff) = (nil, 0)
         // A response without new records, as after a comparison, refutes no finding.

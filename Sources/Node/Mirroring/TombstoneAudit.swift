@@ -87,7 +87,7 @@ final class TombstoneAudit: @unchecked Sendable {
 
     /// Takes one step; returns the offset of a conflict.
     private func compare(before end: Int64) async throws(Interruption) -> Int64? {
-        var problem = ""
+        var failure = ""
         for _ in 0..<Self.attemptsPerStep {
             guard try skipDeleted() < end else { return nil }
             do {
@@ -98,13 +98,13 @@ final class TombstoneAudit: @unchecked Sendable {
                     await note(ours, in: overlap.offsets, missing: overlap.missing)
                     return overlap.conflict
                 }
-                problem = "offset \(cursor) cannot be read on both sides"
+                failure = "offset \(cursor) cannot be read on both sides"
             } catch {
-                problem = "\(error)"
+                failure = "\(error)"
             }
             await loop.sleep(nanoseconds: 10 * Self.pause)
         }
-        throw Interruption(description: problem)
+        throw Interruption(description: failure)
     }
 
     private func fetch() async throws(ClientError) -> ByteSlice {

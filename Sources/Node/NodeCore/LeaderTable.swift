@@ -23,7 +23,7 @@ package final class LeaderTable: Sendable {
         let groupID: UInt64
         let signal: Signal
         /// It gives up when the disk is full.
-        let needsRoom: Bool
+        let needsFreeSpace: Bool
     }
     /// A partition that this node has begun to lead.
     package struct Leading: Sendable {
@@ -118,8 +118,8 @@ package final class LeaderTable: Sendable {
     package func diskIsFull() {
         let waiters = state.withLock { state in
             state.fullDisks += 1
-            let woken = state.waiters.filter(\.needsRoom)
-            state.waiters.removeAll(where: \.needsRoom)
+            let woken = state.waiters.filter(\.needsFreeSpace)
+            state.waiters.removeAll(where: \.needsFreeSpace)
             return woken
         }
         for waiter in waiters { waiter.signal.fire() }
@@ -160,15 +160,19 @@ package final class LeaderTable: Sendable {
     /// Returns once each of the partitions has a leader that serves here or is another node, was
     /// abandoned, or is not to be on this node any more.
     ///
-    /// Who `needsRoom` does not wait for a disk that is full: nobody is elected on it.
+    /// Who `needsFreeSpace` does not wait for a disk that is full: nobody is elected on it.
     package func waitForLeaders(
         of groups: [UInt64],
         in published: PublishedImage,
-        needsRoom: Bool = false
+        needsFreeSpace: Bool = false
     ) async {
         let fullDisks = state.withLock { $0.fullDisks }
         for groupID in groups {
-            while let signal = signal(for: groupID, needsRoom: needsRoom, since: fullDisks) {
+            while let signal = signal(
+                for: groupID,
+                needsFreeSpace: needsFreeSpace,
+                since: fullDisks
+            ) {
                 // After the signal is there: a removal that the image does not show yet will fire it.
                 guard published.hosts(groupID, on: nodeID) else {
                     forget(signal)
@@ -182,15 +186,17 @@ package final class LeaderTable: Sendable {
     /// Fires when something about the partition has changed; `nil` when there is nothing to wait for.
     private func signal(
         for groupID: UInt64,
-        needsRoom: Bool,
+        needsFreeSpace: Bool,
         since fullDisks: Int
     ) -> Signal? {
         state.withLock { state in
-            if needsRoom, state.fullDisks != fullDisks { return nil }
+            if needsFreeSpace, state.fullDisks != fullDisks { return nil }
             if state.epochs[groupID] != nil || state.abandoned.contains(groupID) { return nil }
             if let leader = state.leaders[groupID]?.id, leader != nodeID { return nil }
             let signal = Signal()
-            state.waiters.append(Waiter(groupID: groupID, signal: signal, needsRoom: needsRoom))
+            state.waiters.append(
+                Waiter(groupID: groupID, signal: signal, needsFreeSpace: needsFreeSpace)
+            )
             return signal
         }
     }

@@ -114,7 +114,7 @@ package enum NodeOperation: UInt8, Sendable {
 /// Asks other nodes of the cluster.
 package protocol NodeCalls: Sendable {
     /// The nodes that are heard, and the incarnation of each.
-    var heard: [Int32: UInt64] { get }
+    var livePeers: [Int32: UInt64] { get }
 
     func call(
         _ node: Int32,
@@ -145,33 +145,32 @@ extension NodeCalls {
 ///     4 unknown     as refused
 package enum MetadataAttempt: Sendable {
     /// Done, and part of every image that reaches `position`, an offset of the metadata's log.
-    case answered(MetadataAnswer, position: Int64)
+    case responded(MetadataResult, position: Int64)
     /// Not done, and not to be tried again.
-    case refused(MetadataProblem)
+    case refused(MetadataError)
     /// Not done: to be tried with another node.
-    case notLeading(MetadataProblem)
+    case notLeading(MetadataError)
     /// Perhaps done: to be sent again as a retry.
-    case unknown(MetadataProblem)
+    case unknown(MetadataError)
 
     package func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 64)
         switch self {
-        case .answered(let answer, let position):
+        case .responded(let response, let position):
             writer.write(UInt8(1))
             writer.write(position)
-            writer.write(answer.encoded())
-        case .refused(let problem): Self.write(2, problem, &writer)
-        case .notLeading(let problem): Self.write(3, problem, &writer)
-        case .unknown(let problem): Self.write(4, problem, &writer)
+            writer.write(response.encoded())
+        case .refused(let failure): Self.write(2, failure, &writer)
+        case .notLeading(let failure): Self.write(3, failure, &writer)
+        case .unknown(let failure): Self.write(4, failure, &writer)
         }
         return writer.finishContiguous()
     }
 
-    private static func write(_ kind: UInt8, _ problem: MetadataProblem, _ writer: inout ByteWriter)
-    {
+    private static func write(_ kind: UInt8, _ failure: MetadataError, _ writer: inout ByteWriter) {
         writer.write(kind)
-        writer.write(problem.code.rawValue)
-        let message = problem.message.utf8.prefix(Int(UInt16.max))
+        writer.write(failure.code.rawValue)
+        let message = failure.message.utf8.prefix(Int(UInt16.max))
         writer.write(UInt16(message.count))
         writer.write(ByteSlice(Array(message)))
     }
@@ -182,19 +181,19 @@ package enum MetadataAttempt: Sendable {
         if kind == 1 {
             let position: Int64 = try reader.read()
             let rest = try reader.readSlice(reader.remaining)
-            self = .answered(try MetadataAnswer(decoding: rest), position: position)
+            self = .responded(try MetadataResult(decoding: rest), position: position)
             return
         }
         let code = ErrorCode(rawValue: try reader.read()) ?? .unknownServerError
         let length: UInt16 = try reader.read()
-        let problem = MetadataProblem(
+        let failure = MetadataError(
             code == .none ? .unknownServerError : code,
             try reader.readUTF8(Int(length))
         )
         switch kind {
-        case 2: self = .refused(problem)
-        case 3: self = .notLeading(problem)
-        case 4: self = .unknown(problem)
+        case 2: self = .refused(failure)
+        case 3: self = .notLeading(failure)
+        case 4: self = .unknown(failure)
         default: throw .unsupportedVersion(Int16(kind))
         }
     }

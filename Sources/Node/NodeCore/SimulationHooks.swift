@@ -19,8 +19,8 @@ extension CoverageMark {
     package static let indexRebuilt = Self("index-rebuilt")
     package static let partitionFileRestored = Self("partition-file-restored")
     package static let batchCheckedOnWorker = Self("batch-checked-on-worker")
-    package static let duplicateAnswered = Self("duplicate-answered")
-    package static let duplicatePendingAnswered = Self("duplicate-pending-answered")
+    package static let duplicateAcknowledged = Self("duplicate-answered")
+    package static let duplicatePendingAcknowledged = Self("duplicate-pending-answered")
     package static let abortedReadFromSegment = Self("aborted-read-from-segment")
     package static let batchQueuedBehindVerification = Self("batch-queued-behind-verification")
     package static let verificationOutdated = Self("verification-outdated")
@@ -69,7 +69,7 @@ extension CoverageMark {
         directWritten, referenceRecovered, referenceLost, staleReadRefused, scrubPassFinished,
         segmentDamageFound, damageSurveyed, damagedLeaderHandedOver, rangeRepaired, repairWidened,
         repairFoundNoCopy, damageExpired, indexRebuilt, partitionFileRestored, batchCheckedOnWorker,
-        duplicateAnswered, duplicatePendingAnswered, abortedReadFromSegment,
+        duplicateAcknowledged, duplicatePendingAcknowledged, abortedReadFromSegment,
         batchQueuedBehindVerification, verificationOutdated, markerOvertookBatch,
         implicitAddRetried, sequenceRefused, leadershipLostWhileProducing, produceTimedOut,
         recordsDeleted, partitionRemoved, partitionRetired, replicaQuarantined, coordinatorLoaded,

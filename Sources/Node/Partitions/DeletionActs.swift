@@ -10,7 +10,7 @@ package protocol MetadataWriter: AnyObject, Sendable {
     func write(
         _ command: MetadataCommand,
         for client: ClientIdentity?
-    ) async throws(MetadataProblem) -> MetadataAnswer
+    ) async throws(MetadataError) -> MetadataResult
 }
 
 /// Gets the act under which a node hides records instead of deleting them.
@@ -39,14 +39,14 @@ package final class DeletionActs: Sendable {
         for topicID: KafkaUUID,
         isMirror: Bool,
         client: ClientIdentity? = nil
-    ) async throws(MetadataProblem) -> Int64 {
+    ) async throws(MetadataError) -> Int64 {
         guard published.read({ $0.featureLevel }) >= .level4 else { return 0 }
         let command = MetadataCommand(
             .undo(.deleteRecords(topicID: topicID, node: nodeID, isMirror: isMirror))
         )
         let metadata = connection.withLock { $0.metadata }
         guard case .act(let id) = try await metadata?.write(command, for: client) else {
-            throw MetadataProblem(.requestTimedOut, "the metadata cannot be written")
+            throw MetadataError(.requestTimedOut, "the metadata cannot be written")
         }
         return id
     }

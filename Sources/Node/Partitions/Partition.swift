@@ -203,23 +203,23 @@ package final class Partition: @unchecked Sendable {
         at now: Int64,
         firstNewProducerID: Int64,
         bumpsEpoch: Bool
-    ) throws(AppendProblem) -> (AppendResult, Place) {
-        guard !hasFailed else { throw AppendProblem(failure) }
+    ) throws(AppendError) -> (AppendResult, Place) {
+        guard !hasFailed else { throw AppendError(failure) }
         // Before the sequence is looked at: of several batches of a producer the first would not be
         // taken, and the others called out of order.
         guard let epoch = leaderEpoch, replica.takesProposals(in: Term(UInt64(epoch))) else {
-            throw AppendProblem(.notLeaderOrFollower)
+            throw AppendError(.notLeaderOrFollower)
         }
         let maxBytes = RecordRules.longestBatch
         guard batch.bytes.count <= maxBytes else {
-            throw AppendProblem(
+            throw AppendError(
                 .messageTooLarge,
                 "a batch of \(batch.bytes.count) bytes; the limit is \(maxBytes)"
             )
         }
-        if batch.hasProducer, !isInternal, let problem = memory.refusal(of: batch, in: log) {
+        if batch.hasProducer, !isInternal, let cause = memory.refusal(of: batch, in: log) {
             log.producers.refuse(batch)
-            throw problem
+            throw cause
         }
         switch log.producers.check(
             batch,
@@ -229,23 +229,23 @@ package final class Partition: @unchecked Sendable {
         ) {
         case .new: break
         case .duplicate(let offset, let time):
-            CoverageMark.duplicateAnswered.hit()
+            CoverageMark.duplicateAcknowledged.hit()
             return (result(baseOffset: offset.rawValue, logAppendTime: time), .committed)
         case .duplicatePending(let offset, let time):
-            CoverageMark.duplicatePendingAnswered.hit()
+            CoverageMark.duplicatePendingAcknowledged.hit()
             return (result(baseOffset: offset.rawValue, logAppendTime: time), .uncommitted)
         case .sendAgain:
             // Every client retries this error, and takes it to mean that nothing was written.
-            throw AppendProblem(
+            throw AppendError(
                 .notEnoughReplicas,
                 "the partition lacks earlier batches of this producer; send the batch again"
             )
         case .overLimit(let message):
             log.producers.refuse(batch)
-            throw AppendProblem(.policyViolation, message)
+            throw AppendError(.policyViolation, message)
         case .rejected(let code):
             CoverageMark.sequenceRefused.hit()
-            throw AppendProblem(code)
+            throw AppendError(code)
         }
         let time = configuration.usesLogAppendTime ? clock.timestamp : RecordBatch.noTimestamp
         if configuration.usesLogAppendTime { batch.setLogAppendTime(time) }
@@ -255,7 +255,7 @@ package final class Partition: @unchecked Sendable {
             index = try replica.propose(RaftPayload(batch.bytes))
         } catch {
             log.producers.refuse(batch)
-            throw AppendProblem(proposing: error)
+            throw AppendError(proposing: error)
         }
         log.producers.stage(batch, now: now)
         if !batch.isControl {
@@ -301,12 +301,12 @@ package final class Partition: @unchecked Sendable {
     }
 
     /// Refuses a batch that cannot get to as many replicas as it must.
-    private func checkInSync(_ batch: RecordBatch) throws(AppendProblem) {
+    private func checkInSync(_ batch: RecordBatch) throws(AppendError) {
         guard leaderEpoch != nil else { return }
         let count = replica.votersInSync(inSync)
         guard count < demand else { return }
         log.producers.refuse(batch)
-        throw AppendProblem(
+        throw AppendError(
             .notEnoughReplicas,
             "replicas in sync: \(count); min.insync.replicas asks for \(demand)"
         )
@@ -374,7 +374,7 @@ package final class Partition: @unchecked Sendable {
 
     /// Transfers the leadership to the best follower, if there is one that can lead.
     func handOver() {
-        guard let heir = DiskFullRetreat.heir(of: replica.status, linked: replica.manager.peers)
+        guard let heir = DiskFullStepDown.heir(of: replica.status, linked: replica.manager.peers)
         else { return }
         try? replica.transferLeadership(to: heir)
     }

@@ -52,7 +52,7 @@ package protocol RemoteStorage: AnyObject, Sendable {
     var bucket: Bucket { get }
     var reader: RemoteReader { get }
     /// Why partitions that upload take no records now.
-    var appendRefusal: AppendProblem? { get }
+    var appendRefusal: AppendError? { get }
 
     /// Makes `log` the configuration of a log that uploads.
     func configure(_ log: inout LogConfiguration, for tiering: TopicTiering)

@@ -21,7 +21,7 @@ package struct PartitionReading: Sendable {
     package let proposals: Int
     package let statistics: ReplicaStatistics
     /// Whether its Raft group is not quiesced.
-    package let isAwake: Bool
+    package let isActive: Bool
     /// The end of its Raft log, and how much of it the slowest voter is known to have; of a leader.
     package let replication: (end: UInt64, slowest: UInt64)?
 }
@@ -59,7 +59,7 @@ extension PartitionReading {
         abortedTransactions = transactions.aborted.count
         proposals = replica.proposals
         statistics = ReplicaStatistics(partition)
-        isAwake = !info.isQuiescent && !replica.isAlone
+        isActive = !info.isQuiescent && !replica.isAlone
         replication =
             leaderEpoch == nil
             ? nil : (info.lastIndex.rawValue, replica.slowestVoterMatch(info).rawValue)

@@ -308,15 +308,15 @@ package actor PartitionShard: LoopActor {
         }
         if replica.isAlone {
             replica.campaign()
-        } else if isFirstFounder(start) {
+        } else if isFirstInitialVoter(start) {
             firstCampaigns.begin(replica)
         }
         return partition
     }
 
     /// A new group's first leader is the one that is preferred.
-    private func isFirstFounder(_ start: PartitionStart) -> Bool {
-        guard start.recovered == nil, case .founder(let voters) = start.beginning else {
+    private func isFirstInitialVoter(_ start: PartitionStart) -> Bool {
+        guard start.recovered == nil, case .initialVoter(let voters) = start.beginning else {
             return false
         }
         return voters.first.map { ReplicaID(node: $0) } == environment.replicaID

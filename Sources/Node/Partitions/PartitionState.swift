@@ -17,7 +17,7 @@ package protocol PartitionState: FeatureSection {
 /// What a feature asks of a partition; kept, so that an append or a commit calls no feature.
 package struct PartitionRules {
     /// Why clients may neither append nor delete records.
-    package var appendRefusal: AppendProblem?
+    package var appendRefusal: AppendError?
     /// If false, only the producers with an open transaction are remembered.
     package var checksSequences = true
     /// For a log that began in another cluster: where an epoch of that cluster ended, if before

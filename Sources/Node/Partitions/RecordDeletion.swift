@@ -78,7 +78,7 @@ extension Partition {
         do {
             _ = try await replica.proposeAndWait(RaftPayload(command.encoded()))
         } catch {
-            return (-1, AppendProblem(proposing: error).code)
+            return (-1, AppendError(proposing: error).code)
         }
         // The act was undone meanwhile. Clients retry this error, and get another act.
         guard log.visibleStartOffset >= end else { return (-1, .requestTimedOut) }

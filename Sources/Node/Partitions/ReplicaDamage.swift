@@ -12,7 +12,7 @@ extension PartitionShard {
     package func damagedOffsets(of partition: Partition, on node: Int32) async -> Int64? {
         let request = PartitionReference(partition.id, groupID: partition.groupID).encoded()
         guard environment.logFormat() != .initial, let calls = environment.calls(),
-            calls.heard[node] != nil,
+            calls.livePeers[node] != nil,
             let response = try? await calls.call(node, .replicaDamage, request, within: .seconds(1))
         else { return nil }
         var reader = ByteReader(response)

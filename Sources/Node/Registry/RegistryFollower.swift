@@ -102,14 +102,14 @@ actor RegistryFollower: LoopActor {
     private func readRounds() async {
         while !waiting.isEmpty {
             let served = exchange(&waiting, with: [])
-            var problem: RegistryError?
+            var failure: RegistryError?
             do {
                 try await read(confirms: served.contains(where: \.confirms))
             } catch {
-                problem = error
+                failure = error
             }
-            monitor.read(failedWith: problem)
-            for waiter in served { waiter.done.resume(returning: problem) }
+            monitor.read(failedWith: failure)
+            for waiter in served { waiter.done.resume(returning: failure) }
         }
         isReading = false
     }

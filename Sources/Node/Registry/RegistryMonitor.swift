@@ -60,7 +60,7 @@ final class RegistryMonitor: Sendable {
             .warning,
             statistics.bytes > memoryBytes / 10 * 9 ? full : nil
         )
-        let (count, named) = statistics.problems
+        let (count, named) = statistics.warnings
         let list = (named + (count > named.count ? ["and \(count - named.count) more"] : []))
         let odd =
             "the schema registry cannot serve all of _schemas: " + list.joined(separator: "; ")

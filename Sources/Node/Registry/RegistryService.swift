@@ -174,7 +174,7 @@ package actor RegistryService: LoopActor {
             }
         }
         if let known = try? await complete(newWork(), prepare: find) { return known }
-        if let problem = await follower.catchUp() { throw problem }
+        if let failure = await follower.catchUp() { throw failure }
         isCurrent = true
         do {
             return try await complete(newWork(), prepare: find)
@@ -285,7 +285,7 @@ package actor RegistryService: LoopActor {
             return known.decision.response
         }
         try request.checkRoute()
-        if let problem = await follower.catchUp() { throw problem }
+        if let failure = await follower.catchUp() { throw failure }
         work.deadline = loop.clock.monotonicNanoseconds + Self.jobTimeout
         let first = try await decide(request, caller, work).decision
         guard !first.records.isEmpty else { return first.response }
@@ -329,7 +329,7 @@ package actor RegistryService: LoopActor {
             let decision: RegistryDecision
             let position: SchemaLog.Position?
             do throws(RegistryError) {
-                if let problem = await follower.catchUp() { throw problem }
+                if let failure = await follower.catchUp() { throw failure }
                 (decision, position) = try await decide(request, caller, work) { kind in
                     if kind == .smallComparison { CoverageMark.schemaComparedAgain.hit() }
                     if kind.isLarge { end(&turn) }

@@ -159,12 +159,12 @@ package final class SchemaTable: SchemaValidating {
     {
         let place = context == QualifiedSubject.defaultContext ? "" : " in the context \(context)"
         let unregistered = "which is not registered under the topic's subject" + place
-        let problem =
+        let failure =
             switch named {
             case nil: "names no schema"
             case .id(let id): "names the schema \(id), \(unregistered)"
             case .guid(let guid): "names the schema \(guid), \(unregistered)"
             }
-        return "the \(part) of record \(index) \(problem) (confluent.\(part).schema.validation)"
+        return "the \(part) of record \(index) \(failure) (confluent.\(part).schema.validation)"
     }
 }

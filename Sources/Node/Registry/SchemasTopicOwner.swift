@@ -63,15 +63,15 @@ struct SchemasTopicOwner: Sendable {
                 .init(SchemasTopic.key, "true"),
             ]
         )
-        do throws(MetadataProblem) {
-            let answer = try await metadata.write(
+        do throws(MetadataError) {
+            let response = try await metadata.write(
                 MetadataCommand(.createTopics([topic], validateOnly: false))
             )
-            guard case .topics(let made) = answer, let outcome = made.first?.outcome else {
-                throw answer.problem
+            guard case .topics(let made) = response, let outcome = made.first?.outcome else {
+                throw response.failure
             }
             guard [.none, .topicAlreadyExists].contains(outcome.code) else {
-                throw MetadataProblem(outcome)
+                throw MetadataError(outcome)
             }
         } catch {
             throw RegistryError(.store, "\(topic.name) cannot be created: \(error.message)")

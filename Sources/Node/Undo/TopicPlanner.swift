@@ -36,7 +36,7 @@ struct TopicPlanner {
     private var topicName: String { image.name(of: act) }
 
     /// Without a name, a deleted topic returns under its own.
-    func undo(as asked: String?) async throws(MetadataProblem) -> UndoPlan {
+    func undo(as asked: String?) async throws(MetadataError) -> UndoPlan {
         let name = asked ?? (act.kind == .topicDeletion ? act.topic : nil)
         try image.checkUndo(of: act, as: name)
         let acts = image.undo.undone(with: act)
@@ -73,7 +73,7 @@ struct TopicPlanner {
         return plan
     }
 
-    func purge() async throws(MetadataProblem) -> UndoPlan {
+    func purge() async throws(MetadataError) -> UndoPlan {
         if act.isUndoing {
             throw .init(.invalidRequest, "act \(act.id) is being undone; delete the data again")
         }

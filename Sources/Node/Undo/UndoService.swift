@@ -74,7 +74,7 @@ package struct UndoService: Sendable {
         of subject: ActSummary.Subject,
         act id: String? = nil,
         as name: String? = nil
-    ) async throws(MetadataProblem) -> UndoPlan {
+    ) async throws(MetadataError) -> UndoPlan {
         let image = try await cluster.metadata.linearizableImage()
         switch subject {
         case .topic(let topic):
@@ -98,7 +98,7 @@ package struct UndoService: Sendable {
     private func planUndo(
         _ act: GroupAct,
         in image: MetadataImage
-    ) async throws(MetadataProblem) -> UndoPlan {
+    ) async throws(MetadataError) -> UndoPlan {
         let undo = try await parts.positions.plan(act)
         let count = counted(undo.changes.count, "position")
         var plan = UndoPlan(
@@ -117,7 +117,7 @@ package struct UndoService: Sendable {
     }
 
     /// The plan to make an act final, and to erase what it keeps.
-    package func planPurge(act id: String) async throws(MetadataProblem) -> UndoPlan {
+    package func planPurge(act id: String) async throws(MetadataError) -> UndoPlan {
         let image = try await cluster.metadata.linearizableImage()
         if let number = Int64(id) {
             guard let act = image.undo[number] else { throw Self.unknown(id) }
@@ -137,7 +137,7 @@ package struct UndoService: Sendable {
         _ id: String?,
         of group: String?,
         in image: MetadataImage
-    ) async throws(MetadataProblem) -> GroupAct {
+    ) async throws(MetadataError) -> GroupAct {
         let (acts, isComplete) = await parts.positions.acts(of: group)
         if let act = acts.last(where: { id == nil || $0.id == id }) { return act }
         guard isComplete else {
@@ -146,7 +146,7 @@ package struct UndoService: Sendable {
         throw group.map { Self.noAct(id, of: "group", $0, in: image) } ?? Self.unknown(id ?? "")
     }
 
-    private static func unknown(_ id: String) -> MetadataProblem {
+    private static func unknown(_ id: String) -> MetadataError {
         .init(.resourceNotFound, "there is no act '\(id.prefix(64))'; see chronik undo list")
     }
 
@@ -155,7 +155,7 @@ package struct UndoService: Sendable {
         of kind: String,
         _ name: String,
         in image: MetadataImage
-    ) -> MetadataProblem {
+    ) -> MetadataError {
         let reason =
             image.featureLevel < .level4
             ? "undo needs feature level 4; upgrade every node"
@@ -172,7 +172,7 @@ package struct UndoService: Sendable {
         acceptingMissing: Bool = false,
         by principal: String? = nil,
         within timeout: Int64 = .seconds(20)
-    ) async throws(MetadataProblem) -> UndoProgress {
+    ) async throws(MetadataError) -> UndoProgress {
         guard plan.missing.isEmpty || acceptingMissing else {
             throw .init(
                 .policyViolation,
@@ -209,7 +209,7 @@ package struct UndoService: Sendable {
         _ plan: UndoPlan,
         and others: [UndoPlan] = [],
         within timeout: Int64 = .seconds(20)
-    ) async throws(MetadataProblem) -> UndoProgress {
+    ) async throws(MetadataError) -> UndoProgress {
         var begun: [(plan: UndoPlan, id: Int64)] = []
         for plan in [plan] + others {
             guard let id = Int64(plan.act.id) else {
@@ -232,7 +232,7 @@ package struct UndoService: Sendable {
         return .done
     }
 
-    private func groupAct(of plan: UndoPlan) async throws(MetadataProblem) -> GroupAct {
+    private func groupAct(of plan: UndoPlan) async throws(MetadataError) -> GroupAct {
         guard case .group(let group) = plan.act.subject else { throw Self.unknown(plan.act.id) }
         return try await act(plan.act.id, of: group, in: cluster.image)
     }

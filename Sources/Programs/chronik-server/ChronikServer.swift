@@ -141,16 +141,16 @@ enum ChronikServer {
         {
             privacy.protect()
         }
-        let life = NodeLife(
+        let lifecycle = NodeLifecycle(
             platform: platform,
             settings: settings,
             logsKafkaReadyLine: configuration.readsKafkaEnvironment
         )
         // Before anything answers: who hears that the process lives may ask it to end.
-        platform.onTermination { life.end() }
-        life.begin { [settings] in
+        platform.onTermination { lifecycle.end() }
+        lifecycle.begin { [settings] in
             (
-                try await AdminDoor.open(configuration, on: platform),
+                try await AdminEndpoint.open(configuration, on: platform),
                 try await RegistryServer.open(configuration, settings, on: platform)
             )
         }

@@ -40,7 +40,7 @@ struct RegistryServer: Sendable {
             applications: applications,
             hosts: AllowedHosts(configuration.adminHostNames)
         )
-        let tls = try AdminDoor.makeTLS(
+        let tls = try AdminEndpoint.makeTLS(
             configuration,
             verifiers: applications.verifiers,
             on: platform
@@ -52,7 +52,13 @@ struct RegistryServer: Sendable {
         // The head must hold a token of the size that listeners take by default.
         limits.connectionBytes = 80 << 10
         do {
-            let server = try await AdminDoor.serve(routes, at: address, tls, limits, on: platform)
+            let server = try await AdminEndpoint.serve(
+                routes,
+                at: address,
+                tls,
+                limits,
+                on: platform
+            )
             return RegistryServer(
                 routes: routes,
                 server: server,
@@ -62,7 +68,7 @@ struct RegistryServer: Sendable {
                 plainUsers: configuration.adminPlainUsers
             )
         } catch {
-            throw AdminDoor.ListenError(
+            throw AdminEndpoint.ListenError(
                 description: "the schema registry cannot listen on \(error); set "
                     + "schema.registry.addr to another address, or to none"
             )

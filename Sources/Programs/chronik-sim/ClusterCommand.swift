@@ -14,11 +14,11 @@ enum ClusterCommand {
         TrapReport.announce(settings.plan.command)
         let start = processorTime
         let (plan, keepsHistory) = (settings.plan, settings.historyPath != nil)
-        let tell: ((String) -> Void)? = settings.isTold ? { Output.write($0 + "\n") } : nil
+        let narrate: ((String) -> Void)? = settings.isVerbose ? { Output.write($0 + "\n") } : nil
         let outcome =
             plan.link == nil
-            ? ClusterRun.play(plan, keepsHistory: keepsHistory, tell: tell)
-            : LinkRun.play(plan, tell: tell)
+            ? ClusterRun.play(plan, keepsHistory: keepsHistory, narrate: narrate)
+            : LinkRun.play(plan, narrate: narrate)
         let spent = processorTime - start
         if let path = settings.historyPath {
             try Output.write(outcome.history.joined(separator: "\n") + "\n", toFile: path)
@@ -29,7 +29,7 @@ enum ClusterCommand {
         }
         Output.write(describe(outcome, spent))
         guard !outcome.violations.isEmpty else { return true }
-        if !settings.isTold {
+        if !settings.isVerbose {
             for line in outcome.lastEvents { Output.write("  \(line)\n") }
         }
         for violation in outcome.violations { Output.write("\(violation)\n") }
@@ -41,7 +41,7 @@ enum ClusterCommand {
 
     private static func describe(_ outcome: ClusterOutcome, _ spent: Double) -> String {
         let seconds = outcome.time / 1_000_000_000
-        let troubles = outcome.troubles.map { "\($0.count) \($0.name)" }
+        let faultCounts = outcome.faultCounts.map { "\($0.count) \($0.name)" }
         let healed =
             outcome.violations.isEmpty
             ? "whole again after \(outcome.secondsToHeal) s" : "something is wrong"
@@ -57,9 +57,9 @@ enum ClusterCommand {
             (outcome.tasks, "tasks assigned"),
         ].filter { $0.0 > 0 }.map { "; \($0.0) \($0.1)" }.joined()
         return """
-            faults \(outcome.faults.text): \(troubles.joined(separator: ", "))
+            faults \(outcome.faults.text): \(faultCounts.joined(separator: ", "))
             \(seconds) s, \(outcome.steps) events, \(outcome.episodes) times of trouble; \
-            \(outcome.answered) requests answered, \(outcome.produced) records sent, \
+            \(outcome.responseCount) requests answered, \(outcome.produced) records sent, \
             \(outcome.acknowledged) batches acknowledged, \(outcome.polled) records read, \
             \(outcome.commits) offsets and \(outcome.transactions) transactions committed, \
             \(outcome.topics) topics created, \(outcome.leaders) leaders\(security)\(workloads)
@@ -77,9 +77,9 @@ struct RunFigures {
     var steps = 0
     var records = 0
     var acknowledged = 0
-    var answered = 0
+    var responseCount = 0
     var episodes = 0
-    var troubles = 0
+    var faultCounts = 0
     var leaders = 0
 
     init() {}
@@ -90,17 +90,17 @@ struct RunFigures {
         steps = outcome.steps
         records = outcome.produced
         acknowledged = outcome.acknowledged
-        answered = outcome.answered
+        responseCount = outcome.responseCount
         episodes = outcome.episodes
-        troubles = outcome.troubleCount
+        faultCounts = outcome.faultCount
         leaders = outcome.leaders
     }
 
     private typealias Figure = any WritableKeyPath<RunFigures, Int> & Sendable
     /// All of them, as a line tells them.
     private static let all: [Figure] = [
-        \.milliseconds, \.spentMilliseconds, \.steps, \.records, \.acknowledged, \.answered,
-        \.episodes, \.troubles, \.leaders,
+        \.milliseconds, \.spentMilliseconds, \.steps, \.records, \.acknowledged, \.responseCount,
+        \.episodes, \.faultCounts, \.leaders,
     ]
     static var count: Int { all.count }
 
@@ -121,8 +121,8 @@ struct RunFigures {
         let rate = milliseconds / max(1, spentMilliseconds)
         return """
             \(Double(Int(hours * 100)) / 100) cluster-hours, \(rate) simulated seconds a second of \
-            one core; \(episodes) times of trouble with \(troubles) faults, \(leaders) leaders \
-            elected, \(answered) requests answered, \(acknowledged) batches acknowledged of \
+            one core; \(episodes) times of trouble with \(faultCounts) faults, \(leaders) leaders \
+            elected, \(responseCount) requests answered, \(acknowledged) batches acknowledged of \
             \(records) records
             """
     }

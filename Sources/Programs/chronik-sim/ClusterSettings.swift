@@ -8,7 +8,7 @@ struct ClusterSettings: Equatable {
     var seeds: ClosedRange<UInt64>?
     var isEndless = false
     var processes = 1
-    var isTold = false
+    var isVerbose = false
     /// Prints a line a run, for the process that collects them.
     var isTallied = false
     var historyPath: String?
@@ -84,7 +84,7 @@ struct ClusterSettings: Equatable {
         .integer(1...256),
         "Runs at the same time, each in a process of its own, with --seeds or --endless [1]."
     )
-    private static let tell = Flag("--tell", "Prints everything that happens (a single seed).")
+    private static let verbose = Flag("--tell", "Prints everything that happens (a single seed).")
     private static let tally = Flag("--tally", "Prints one line for every seed.")
     private static let history = Option(
         "--history",
@@ -94,7 +94,8 @@ struct ClusterSettings: Equatable {
 
     static let parameters: [any Parameter] = [
         SeedOptions.seed, SeedOptions.seeds, endless, nodes, minutes, seconds, faults, store,
-        security, shareGroups, registry, streamsGroup, undo, writeCaching, plant, processes, tell,
+        security, shareGroups, registry, streamsGroup, undo, writeCaching, plant, processes,
+        verbose,
         tally, history,
     ]
 
@@ -132,7 +133,7 @@ struct ClusterSettings: Equatable {
         [
             SeedOptions.seed, SeedOptions.seeds, endless, linkSeconds, linkFaults, cutOver, reverse,
             setback,
-        ] + linkWorkloads + [plant, processes, tell, tally]
+        ] + linkWorkloads + [plant, processes, verbose, tally]
 
     init(link arguments: ParsedArguments) throws(SimError) {
         try self.init(arguments)
@@ -148,7 +149,7 @@ struct ClusterSettings: Equatable {
 
     init(_ arguments: ParsedArguments) throws(SimError) {
         seeds = SeedOptions.chosen(in: arguments)
-        (isEndless, isTold) = (arguments[Self.endless], arguments[Self.tell])
+        (isEndless, isVerbose) = (arguments[Self.endless], arguments[Self.verbose])
         isTallied = arguments[Self.tally]
         processes = arguments[Self.processes] ?? processes
         historyPath = arguments[Self.history]
@@ -173,7 +174,7 @@ struct ClusterSettings: Equatable {
         }
         guard let seeds else { throw .usage("--seed or --seeds is missing") }
         plan.seed = seeds.lowerBound
-        if (isTold || historyPath != nil) && (seeds.count > 1 || isEndless) {
+        if (isVerbose || historyPath != nil) && (seeds.count > 1 || isEndless) {
             throw .usage("--tell and --history take a single seed")
         }
     }

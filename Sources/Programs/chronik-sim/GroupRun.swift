@@ -12,8 +12,9 @@ enum GroupRun {
         for seed in seeds {
             let plan = settings.plan(seed: seed)
             TrapReport.announce(plan.command)
-            let tell: ((String) -> Void)? = settings.isTold ? { Output.write($0 + "\n") } : nil
-            let outcome = Simulation(plan, tell: tell).run()
+            let narrate: ((String) -> Void)? =
+                settings.isVerbose ? { Output.write($0 + "\n") } : nil
+            let outcome = Simulation(plan, narrate: narrate).run()
             total.add(outcome, of: seed)
             if settings.isTallied {
                 let found = outcome.violations.first?.invariant.rawValue ?? "ok"

@@ -8,7 +8,7 @@ struct GroupSettings: Equatable {
     var events = 1_000
     var faults: Faults?
     var plant: PlantedBug?
-    var isTold = false
+    var isVerbose = false
     var isTallied = false
 
     func plan(seed: UInt64) -> SimulationPlan {
@@ -37,7 +37,7 @@ extension GroupSettings {
     private static let plant = Option<PlantedBug>.plant(
         "Makes a mistake on purpose, one of those that planted counts."
     )
-    private static let tell = Flag(
+    private static let verbose = Flag(
         "--tell",
         "Prints everything that happens (groups, a single seed)."
     )
@@ -48,7 +48,7 @@ extension GroupSettings {
     )
 
     static let parameters: [any Parameter] = [
-        SeedOptions.seed, SeedOptions.seeds, replicas, events, faults, plant, tell, tally,
+        SeedOptions.seed, SeedOptions.seeds, replicas, events, faults, plant, verbose, tally,
     ]
 
     init(_ arguments: ParsedArguments) throws(SimError) {
@@ -57,11 +57,11 @@ extension GroupSettings {
         events = arguments[Self.events] ?? events
         faults = arguments[Self.faults]
         plant = arguments[Self.plant]
-        (isTold, isTallied) = (arguments[Self.tell], arguments[Self.tally])
+        (isVerbose, isTallied) = (arguments[Self.verbose], arguments[Self.tally])
         if let plant, !plant.isAvailable {
             throw .usage("--plant \(plant.rawValue) needs a build with -Xswiftc -DCHRONIK_PLANT")
         }
-        if isTold && seeds.map({ $0.count > 1 }) ?? false {
+        if isVerbose && seeds.map({ $0.count > 1 }) ?? false {
             throw .usage("--tell takes a single seed")
         }
     }

@@ -81,7 +81,7 @@ enum SimCommandLine {
             return .groups(settings)
         default:
             let settings = try GroupSettings(arguments)
-            guard !settings.isTold else { throw .usage("--tell is for groups") }
+            guard !settings.isVerbose else { throw .usage("--tell is for groups") }
             return .planted(settings)
         }
     }

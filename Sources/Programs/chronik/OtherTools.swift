@@ -14,7 +14,7 @@ enum OtherTools {
     /// `nil` unless the error is about a word of another tool.
     static func explain(_ error: UsageError, in words: [String]) -> CommandError? {
         let command = error.command.split(separator: " ").dropFirst().map(String.init)
-        switch error.problem {
+        switch error.reason {
         case .unknownCommand(let word, _, _):
             let typed = command + words.drop { $0 != word }.filter { !$0.hasPrefix("-") }
             let matches = hints.flatMap { hint in

@@ -71,9 +71,9 @@ enum Generator {
         for schema in schemas.values where schema.isWanted && !schema.valid.isEmpty {
             wanted.append(schema)
             guard schema.kind == .request else { continue }
-            let answer = schema.name.dropLast("Request".count) + "Response"
-            guard let response = schemas[String(answer)] else {
-                throw SchemaProblem("\(schema.name) has no response")
+            let reply = schema.name.dropLast("Request".count) + "Response"
+            guard let response = schemas[String(reply)] else {
+                throw SchemaError("\(schema.name) has no response")
             }
             wanted.append(response)
         }

@@ -265,7 +265,7 @@ struct MessageWriter {
 
     private func writeEncoder(_ fields: [Field], versions: Versions, _ out: inout SwiftText) {
         out.block(
-            "package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem)"
+            "package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError)"
         ) { out in
             if flexibleCondition != "false" || fields.contains(where: usesFlexible) {
                 out.line("let flexible = \(flexibleCondition)")

@@ -25,7 +25,7 @@ struct Versions: Equatable {
             self.init(low: only, high: only)
         } else {
             let parts = text.split(separator: "-").compactMap { Int($0) }
-            guard parts.count == 2 else { throw SchemaProblem("versions '\(text)'") }
+            guard parts.count == 2 else { throw SchemaError("versions '\(text)'") }
             self.init(low: parts[0], high: parts[1])
         }
     }
@@ -40,7 +40,7 @@ struct Versions: Equatable {
     }
 }
 
-struct SchemaProblem: Error, CustomStringConvertible {
+struct SchemaError: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }
 }
@@ -101,7 +101,7 @@ struct Field {
 
     init(_ json: [String: Any], parent: Versions) throws {
         guard let name = json["name"] as? String, let type = json["type"] as? String else {
-            throw SchemaProblem("a field without name or type")
+            throw SchemaError("a field without name or type")
         }
         self.name = name
         self.type = FieldType(type)
@@ -147,7 +147,7 @@ struct Schema {
             .joined(separator: "\n")
         guard let json = try JSONSerialization.jsonObject(with: Data(plain.utf8)) as? [String: Any],
             let name = json["name"] as? String
-        else { throw SchemaProblem("\(file.lastPathComponent) is not a message schema") }
+        else { throw SchemaError("\(file.lastPathComponent) is not a message schema") }
         self.name = name
         kind =
             switch json["type"] as? String {
@@ -178,7 +178,7 @@ struct Schema {
             Self.paths(of: fields)
         )
         guard missing.isEmpty else {
-            throw SchemaProblem("\(file.path) lacks fields of newer versions: \(missing.sorted())")
+            throw SchemaError("\(file.path) lacks fields of newer versions: \(missing.sorted())")
         }
     }
 

@@ -50,11 +50,11 @@ package final class MemberClient: Sendable {
             completions
         )
         defer { withExtendedLifetime(channel) {} }
-        let answer = Promise<ByteSlice>()
+        let response = PendingResponse<ByteSlice>()
         channel.call(.exchangeMembers, MemberExchange(request).encoded(), within: .seconds(5)) {
-            answer.keep($0)
+            response.keep($0)
         }
-        let bytes = try await answer.value()
+        let bytes = try await response.value()
         do throws(ProtobufError) {
             return try MemberExchange(protobuf: bytes).payload
         } catch {

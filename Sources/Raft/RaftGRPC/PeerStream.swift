@@ -61,11 +61,11 @@ final class PeerStream: Sendable {
         let request = StreamRequest(header: nil, frame: frame).encoded()
         let now = events.clock.monotonicNanoseconds
         let (isTaken, pumps) = state.withLock { state -> (Bool, Bool) in
-            let hasRoom =
+            let hasCapacity =
                 state.queue.isEmpty
                 || (state.queue.count < configuration.maxQueuedFrames
                     && state.queuedBytes + request.count <= configuration.maxQueuedBytes)
-            guard hasRoom, !state.isStopped, state.call != nil || now >= state.opensAt else {
+            guard hasCapacity, !state.isStopped, state.call != nil || now >= state.opensAt else {
                 return (false, false)
             }
             state.queue.append(request)

@@ -13,12 +13,13 @@ extension CoverageMark {
     package static let snapshotNotTaken = Self("snapshot-not-taken")
     package static let snapshotInstalled = Self("snapshot-installed")
     package static let snapshotNotWanted = Self("snapshot-not-wanted")
-    package static let snapshotWaitsForRoom = Self("snapshot-waits-for-room")
+    package static let snapshotWaitsForFreeSpace = Self("snapshot-waits-for-room")
     package static let leadershipHandedOver = Self("leadership-handed-over")
 
     package static let raftRuntimeMarks: [Self] = [
         voteGranted, electionWon, logTruncated, entriesMoved, logEndLost, abstentionEnded,
-        snapshotSent, snapshotNotTaken, snapshotInstalled, snapshotNotWanted, snapshotWaitsForRoom,
+        snapshotSent, snapshotNotTaken, snapshotInstalled, snapshotNotWanted,
+        snapshotWaitsForFreeSpace,
         leadershipHandedOver, entriesCached, cacheAbstention,
     ]
 }

@@ -6,22 +6,22 @@ import RaftRuntime
 final class TrialLedger: @unchecked Sendable {
     // Unchecked: a simulation runs on one thread.
     let seed: UInt64
-    private var answers: [LogIndex: ByteSlice] = [:]
+    private var responses: [LogIndex: ByteSlice] = [:]
     private(set) var violation: TrialViolation?
 
     init(seed: UInt64) { self.seed = seed }
 
-    var entries: Int { answers.count }
+    var entries: Int { responses.count }
 
     func broken(_ violation: TrialViolation) {
         if self.violation == nil { self.violation = violation }
     }
 
-    func answered(_ answer: ByteSlice, to index: LogIndex) {
-        if let known = answers[index] {
-            if known != answer { broken(.answersDiffer(seed: seed, index: index)) }
+    func recordResult(_ response: ByteSlice, to index: LogIndex) {
+        if let known = responses[index] {
+            if known != response { broken(.answersDiffer(seed: seed, index: index)) }
         } else {
-            answers[index] = answer.copied()
+            responses[index] = response.copied()
         }
     }
 
@@ -43,10 +43,10 @@ final class ObservedMachine<Machine: StateMachine>: StateMachine {
     var lastApplied: LogIndex { machine.lastApplied }
 
     func apply(_ entry: RaftEntry) -> ByteSlice {
-        let answer = machine.apply(entry)
+        let response = machine.apply(entry)
         ledger.stands(at: machine.lastApplied, after: entry.index)
-        ledger.answered(answer, to: entry.index)
-        return answer
+        ledger.recordResult(response, to: entry.index)
+        return response
     }
 
     func canApply(_ entry: RaftEntry) -> Bool { machine.canApply(entry) }

@@ -51,7 +51,7 @@ final class TrialWorld<Machine: StateMachine> {
             try acknowledge(trial.command(generator.next()))
             report.acknowledged += 1
         }
-        mend()
+        heal()
         try compare()
         report.entries = ledger.entries
         report.trace = simulation.trace.description
@@ -92,10 +92,10 @@ final class TrialWorld<Machine: StateMachine> {
         _ body: @escaping @Sendable (Node.Group) async -> Value
     ) -> Value? {
         guard let group = node.group, let loop = node.loop else { return nil }
-        let answer = Answer<Value>()
-        Task(executorPreference: loop) { answer.value = await body(group) }
-        _ = simulation.run(for: .seconds(1)) { answer.value != nil }
-        return answer.value
+        let response = PendingResult<Value>()
+        Task(executorPreference: loop) { response.value = await body(group) }
+        _ = simulation.run(for: .seconds(1)) { response.value != nil }
+        return response.value
     }
 
     // MARK: Misfortunes
@@ -145,7 +145,7 @@ final class TrialWorld<Machine: StateMachine> {
         fault = .none
     }
 
-    private func mend() { endFault(now: true) }
+    private func heal() { endFault(now: true) }
 
     // MARK: The end
 
@@ -182,7 +182,7 @@ final class TrialWorld<Machine: StateMachine> {
 }
 
 /// What a task of the simulation has found.
-private final class Answer<Value>: @unchecked Sendable {
+private final class PendingResult<Value>: @unchecked Sendable {
     // Unchecked: a simulation runs on one thread.
     var value: Value?
 }

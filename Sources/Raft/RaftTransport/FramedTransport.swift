@@ -25,7 +25,7 @@ package final class FramedTransport: RaftTransport {
 
     private struct Running {
         let context: TransportContext
-        let door: Door
+        let inbound: InboundConnections
         let listener: Listener
     }
 
@@ -101,20 +101,20 @@ package final class FramedTransport: RaftTransport {
             delegate: delegate,
             clock: loops[0].clock
         )
-        let door = Door(
+        let inbound = InboundConnections(
             maxUnfinished: configuration.maxUnfinishedHandshakes,
-            patience: 3 * configuration.keepAliveNanoseconds,
+            timeout: 3 * configuration.keepAliveNanoseconds,
             takesHTTP2: http2,
             onArrival: { [weak self] in self?.peerIsAlive($0) }
         )
-        let running = Running(context: context, door: door, listener: listener)
+        let running = Running(context: context, inbound: inbound, listener: listener)
         state.withLock { state in
             precondition(state.running == nil, "a transport started twice")
             state.running = running
         }
         setPeers(state.withLock { $0.addresses })
         setDirectories(state.withLock { $0.directories })
-        let acceptor = Acceptor(loops: loops, context: context, door: door)
+        let acceptor = Acceptor(loops: loops, context: context, inbound: inbound)
         Task.immediate(executorPreference: loops[0]) { await acceptor.run(listener) }
         return listener.address
     }
@@ -134,7 +134,7 @@ package final class FramedTransport: RaftTransport {
         let listener = running.listener
         loops[0].execute { listener.close() }
         for peer in peers { for stream in peer.streams { await stream.stop() } }
-        for connection in running.door.close() { await connection.end() }
+        for connection in running.inbound.close() { await connection.end() }
     }
 
     /// The other nodes and where they listen.
@@ -165,7 +165,7 @@ package final class FramedTransport: RaftTransport {
         guard let running else { return }
         for peer in gone { Self.each(peer) { $0.stop() } }
         for (peer, address) in moved { Self.each(peer) { $0.move(to: address) } }
-        for connection in running.door.setPeers(Set(addresses.keys)) {
+        for connection in running.inbound.setPeers(Set(addresses.keys)) {
             Task(executorPreference: connection.loop) { await connection.end() }
         }
     }
@@ -173,11 +173,11 @@ package final class FramedTransport: RaftTransport {
     /// The data directories that the cluster knows the other nodes with: who comes with one of them
     /// is that node, whoever went by its id before.
     package func setDirectories(_ directories: [ReplicaID: String]) {
-        let door = state.withLock { state in
+        let inbound = state.withLock { state in
             state.directories = directories
-            return state.running?.door
+            return state.running?.inbound
         }
-        door?.setDirectories(directories)
+        inbound?.setDirectories(directories)
     }
 
     /// Makes the streams to a peer and starts them, on loops next to those of the peer before.
@@ -229,14 +229,14 @@ private actor Acceptor: LoopActor {
 
     private let loops: [EventLoop]
     private let context: TransportContext
-    private let door: Door
+    private let inbound: InboundConnections
     private var next = 0
 
-    init(loops: [EventLoop], context: TransportContext, door: Door) {
+    init(loops: [EventLoop], context: TransportContext, inbound: InboundConnections) {
         loop = loops[0]
         self.loops = loops
         self.context = context
-        self.door = door
+        self.inbound = inbound
     }
 
     func run(_ listener: Listener) async {
@@ -246,16 +246,16 @@ private actor Acceptor: LoopActor {
     private func place(_ accepted: AcceptedConnection) {
         let target = loops[next % loops.count]
         next += 1
-        let (context, door) = (context, door)
+        let (context, inbound) = (context, inbound)
         target.execute {
             guard let socket = try? target.adopt(accepted) else { return }
             let connection = IncomingConnection(
                 socket,
                 on: target,
                 context: context,
-                door: door
+                inbound: inbound
             )
-            if let evicted = door.beginHandshake(of: connection) {
+            if let evicted = inbound.beginHandshake(of: connection) {
                 context.metrics.refusedHandshakes.increment()
                 Task.immediate(executorPreference: evicted.loop) { await evicted.end() }
             }

@@ -15,7 +15,7 @@ final class CredentialStore: Sendable {
         /// Stores that did not open, so that their keys are not derived again every second.
         var unreadable: Credentials.Contents?
         /// How many days were left when it was last told that there are few.
-        var toldDays: Int64?
+        var reportedDays: Int64?
     }
 
     static let log = Logger("tls")
@@ -149,8 +149,8 @@ final class CredentialStore: Sendable {
     private func warn() {
         let days = state.withLock { state -> Int64? in
             let days = daysLeft(of: state.credentials)
-            guard days <= Self.fewDays, days != state.toldDays else { return nil }
-            state.toldDays = days
+            guard days <= Self.fewDays, days != state.reportedDays else { return nil }
+            state.reportedDays = days
             return days
         }
         guard let days else { return }

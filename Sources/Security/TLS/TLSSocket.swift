@@ -93,7 +93,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
         self.ssl = ssl
         super.init()
         offer(leaving)
-        received.withUnsafeBytes { room.copyMemory(from: $0) }
+        received.withUnsafeBytes { freeSpace.copyMemory(from: $0) }
         arrived(received.count)
         switch side {
         case .client: SSL_set_connect_state(ssl)
@@ -130,7 +130,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
                 switch outcome {
                 case .done: return
                 case .wantsInput: guard try await fill() else { throw TLSError.ended }
-                case .wantsRoom: continue
+                case .wantsFreeSpace: continue
                 case .ended, .failed: throw TLSError.ended
                 }
             }
@@ -161,7 +161,9 @@ final class TLSSocket: Socket, @unchecked Sendable {
     /// kernel throw away the alert that says why.
     func drain() async {
         var rest = Self.refusedBytes
-        while rest > 0, let count = try? await plain.read(into: room), count > 0 { rest -= count }
+        while rest > 0, let count = try? await plain.read(into: freeSpace), count > 0 {
+            rest -= count
+        }
     }
 
     // MARK: Reading
@@ -211,7 +213,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
                 if filled > 0 { return filled }
                 sendWhatIsLeft()
                 guard try await fill() else { return try endWithoutAlert() }
-            case .wantsRoom:
+            case .wantsFreeSpace:
                 if filled > 0 { return filled }
                 try await flush()
             case .ended:
@@ -243,7 +245,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
         return .refused(address: peer, reason: "TLS: \(reason)")
     }
 
-    private var room: UnsafeMutableRawBufferPointer {
+    private var freeSpace: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: arriving.start, count: arriving.capacity)
     }
 
@@ -266,7 +268,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
             fullReads = 0
             await loop.sleep(nanoseconds: 0)
         }
-        let count = try await plain.read(into: room)
+        let count = try await plain.read(into: freeSpace)
         fullReads = count == arriving.capacity ? fullReads + 1 : 0
         arrived(count)
         return count > 0
@@ -326,7 +328,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
             done += written
             switch outcome(code) {
             case .done: continue
-            case .wantsRoom: return done
+            case .wantsFreeSpace: return done
             // Between handshakes a writer waits for nothing.
             case .wantsInput, .ended, .failed: throw readFailure()
             }
@@ -468,13 +470,13 @@ final class TLSSocket: Socket, @unchecked Sendable {
 
     // MARK: What OpenSSL says
 
-    private enum Outcome { case done, wantsInput, wantsRoom, ended, failed }
+    private enum Outcome { case done, wantsInput, wantsFreeSpace, ended, failed }
 
     private func outcome(_ code: Int32) -> Outcome {
         if code == 1 { return .done }
         return switch SSL_get_error(ssl, code) {
         case SSL_ERROR_WANT_READ: .wantsInput
-        case SSL_ERROR_WANT_WRITE: .wantsRoom
+        case SSL_ERROR_WANT_WRITE: .wantsFreeSpace
         case SSL_ERROR_ZERO_RETURN: .ended
         default: .failed
         }

@@ -160,7 +160,7 @@ package struct HistoryChecker {
 
     private mutating func checkAcknowledged() {
         for produce in ledger.produces where !compacted.contains(produce.topic) {
-            guard let offset = ledger.promisedOffset(of: produce, hasFaults: hasFaults),
+            guard let offset = ledger.acknowledgedOffset(of: produce, hasFaults: hasFaults),
                 let place = produce.place, let all = replicas[place]
             else { continue }
             for replica in all where offset >= replica.low {
@@ -213,13 +213,15 @@ package struct HistoryChecker {
                 violate(.phantomRecord, "\(at): \(key) was sent with another value")
             }
             if produce.outcome == .fail { violate(.phantomRecord, "\(at): \(key) was refused") }
-            let promise = ledger.producer(produce.process)
+            let guarantee = ledger.producer(produce.process)
             if let before = seen[key] {
-                if promise.isIdempotent { violate(.duplicate, "\(at): \(key) is at \(before) too") }
+                if guarantee.isIdempotent {
+                    violate(.duplicate, "\(at): \(key) is at \(before) too")
+                }
                 continue
             }
             seen[key] = entry.offset
-            guard promise.isIdempotent || promise.isOrdered else { continue }
+            guard guarantee.isIdempotent || guarantee.isOrdered else { continue }
             let before = newest[produce.process] ?? -1
             if produce.id < before {
                 violate(.reordering, "\(at): \(produce.name) comes after \(before)")
@@ -236,8 +238,8 @@ package struct HistoryChecker {
         }
         var newest: [Lane: (offset: Int64, id: Int)] = [:]
         for produce in ledger.produces where produce.outcome == .ok {
-            let promise = ledger.producer(produce.process)
-            guard promise.isIdempotent || promise.isOrdered, let offset = produce.offset,
+            let guarantee = ledger.producer(produce.process)
+            guard guarantee.isIdempotent || guarantee.isOrdered, let offset = produce.offset,
                 offset >= 0, let place = produce.place
             else { continue }
             let lane = Lane(process: produce.process, place: place)

@@ -125,7 +125,7 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         /// What only a simulation can tell: it did not become whole again.
         case notConverged = "not converged"
         /// What only a simulation can tell: a client got an answer that it should not get.
-        case wrongAnswer = "wrong answer"
+        case wrongResponse = "wrong answer"
         /// What only a simulation can tell: two members of a group owned a partition at once.
         case twoOwners = "two owners"
         /// What only a simulation can tell: the bucket lacks an object that is needed.

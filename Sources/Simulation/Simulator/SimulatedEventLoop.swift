@@ -12,7 +12,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     private static let roundsPerTurn = 32
 
     private let simulation: Simulation
-    private let life: MachineLife
+    private let incarnation: MachineIncarnation
     private let machineClock: MachineClock
     private let strand: UInt64
     private var ready: [Work] = []
@@ -29,11 +29,16 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     /// that follow one another.
     package var handOverNanoseconds: Int64 = 0
 
-    init(index: Int, _ simulation: Simulation, _ life: MachineLife, _ clock: MachineClock) {
+    init(
+        index: Int,
+        _ simulation: Simulation,
+        _ incarnation: MachineIncarnation,
+        _ clock: MachineClock
+    ) {
         self.simulation = simulation
-        self.life = life
+        self.incarnation = incarnation
         machineClock = clock
-        strand = life.nextStrand()
+        strand = incarnation.nextStrand()
         super.init(index: index, clock: clock)
     }
 
@@ -70,7 +75,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
 
     private func countHandOver() {
         guard let source = simulation.currentLoop else { return }
-        if source !== self && source.life === life { handOverCount += 1 }
+        if source !== self && source.incarnation === incarnation { handOverCount += 1 }
     }
 
     private var delaysWork: Bool { handOverNanoseconds > 0 && !isInTurn }
@@ -85,7 +90,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     }
 
     private func accept(_ work: Work) {
-        guard life.isOn else { return }
+        guard incarnation.isOn else { return }
         ready.append(work)
         if !isInTurn { planTurn(after: simulation.drawWakeDelay()) }
     }
@@ -93,7 +98,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     private func planTurn(after nanoseconds: Int64) {
         guard !hasTurn else { return }
         hasTurn = true
-        simulation.after(max(nanoseconds, life.busyUntil - simulation.clock.now)) { [self] in
+        simulation.after(max(nanoseconds, incarnation.busyUntil - simulation.clock.now)) { [self] in
             hasTurn = false
             turn()
         }
@@ -123,20 +128,20 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     // MARK: The turn
 
     private func turn() {
-        guard life.isOn else { return }
+        guard incarnation.isOn else { return }
         let now = simulation.clock.now
-        if life.busyUntil > now { return planTurn(after: life.busyUntil - now) }
+        if incarnation.busyUntil > now { return planTurn(after: incarnation.busyUntil - now) }
         simulation.note(strand, ready.count)
         pollCount &+= 1
         isInTurn = true
         defer { isInTurn = false }
         simulation.spend(500 + Int64(simulation.generator.below(20_000)))
-        while life.isOn, let timer = timers.popDue(at: machineClock.monotonicNanoseconds) {
+        while incarnation.isOn, let timer = timers.popDue(at: machineClock.monotonicNanoseconds) {
             timer.fire()
         }
         runReady(rounds: drawRounds())
-        life.busyUntil = max(life.busyUntil, simulation.clock.now)
-        if life.isOn && !ready.isEmpty { planTurn(after: simulation.drawWakeDelay()) }
+        incarnation.busyUntil = max(incarnation.busyUntil, simulation.clock.now)
+        if incarnation.isOn && !ready.isEmpty { planTurn(after: simulation.drawWakeDelay()) }
     }
 
     /// A short turn lets timers, the network and other loops in while tasks are ready.
@@ -150,14 +155,14 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     }
 
     private func runReady(rounds: Int) {
-        for _ in 0..<rounds where life.isOn {
+        for _ in 0..<rounds where incarnation.isOn {
             if ready.isEmpty {
                 endTurn()
                 if ready.isEmpty { return }
                 continue
             }
             swap(&ready, &batch)
-            for work in batch where life.isOn {
+            for work in batch where incarnation.isOn {
                 switch work {
                 case .job(let job): run(job)
                 case .closure(let body): body()
@@ -165,7 +170,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
             }
             batch.removeAll(keepingCapacity: true)
         }
-        if life.isOn { endTurn() }
+        if incarnation.isOn { endTurn() }
     }
 
     private func run(_ job: UnownedJob) {
@@ -185,7 +190,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
         simulation.running = RunningJob(on: self)
         var next: (job: UnownedJob, loop: SimulatedEventLoop)? = (job, self)
         while let (job, here) = next {
-            if here.life.isOn {
+            if here.incarnation.isOn {
                 here.isInTurn = true
                 job.runSynchronously(
                     isolatedTo: here.asUnownedSerialExecutor(),
@@ -205,7 +210,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
 
     /// What the job of another loop did here is followed by the end of a turn of its own.
     private func endVisit() {
-        guard life.isOn else { return }
+        guard incarnation.isOn else { return }
         isInTurn = true
         endTurn()
         isInTurn = false
@@ -216,7 +221,11 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
 
     package override func bind(_ address: SocketAddress) throws(NetworkError) -> Listener {
         precondition(isCurrent, "a listener made outside its loop")
-        return try (life.network ?? simulation.network).bind(address, on: life, loop: self)
+        return try (incarnation.network ?? simulation.network).bind(
+            address,
+            on: incarnation,
+            loop: self
+        )
     }
 
     package override func adopt(_ connection: AcceptedConnection) throws(NetworkError) -> Socket {
@@ -228,6 +237,10 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     package override func connect(
         _ address: SocketAddress
     ) async throws(NetworkError) -> Socket {
-        try await (life.network ?? simulation.network).connect(to: address, from: life, loop: self)
+        try await (incarnation.network ?? simulation.network).connect(
+            to: address,
+            from: incarnation,
+            loop: self
+        )
     }
 }

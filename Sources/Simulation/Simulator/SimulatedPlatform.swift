@@ -7,7 +7,7 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     package let files: FileSystem
     package let loops: [EventLoop]
     private let simulation: Simulation
-    private let life: MachineLife
+    private let incarnation: MachineIncarnation
     private let machineClock: MachineClock
 
     /// Starts a machine whose name on the network is `host`; a machine without a disk has no
@@ -20,26 +20,28 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     ) {
         precondition(loopCount > 0, "\(loopCount) event loops")
         self.simulation = simulation
-        let life = MachineLife(host: host)
-        self.life = life
+        let incarnation = MachineIncarnation(host: host)
+        self.incarnation = incarnation
         self.files = files ?? SimulatedFileSystem(simulation)
         machineClock = MachineClock(simulation.clock)
         clock = machineClock
         let clock = machineClock
-        loops = (0..<loopCount).map { SimulatedEventLoop(index: $0, simulation, life, clock) }
+        loops = (0..<loopCount).map {
+            SimulatedEventLoop(index: $0, simulation, incarnation, clock)
+        }
         files?.processStarted { [weak self] in self?.end() }
     }
 
     package func makeWorker(name: String) -> Worker {
-        SimulatedWorker(name: name, simulation, life, machineClock)
+        SimulatedWorker(name: name, simulation, incarnation, machineClock)
     }
 
     package func makeGenerator() -> SeededGenerator { simulation.makeGenerator() }
 
     /// Puts it on a separate network, before it has any socket.
-    package func connect(to network: SimulatedNetwork) { life.network = network }
+    package func connect(to network: SimulatedNetwork) { incarnation.network = network }
 
-    package var isOn: Bool { life.isOn }
+    package var isOn: Bool { incarnation.isOn }
 
     /// Runs the simulation until a task on the first loop ends; `nil` if it takes longer.
     package func run<T: Sendable>(
@@ -59,13 +61,13 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
 
     /// The process stands still for so long, and then goes on with what has gathered.
     package func pause(for nanoseconds: Int64) {
-        life.pausedUntil = max(life.pausedUntil, simulation.clock.now + nanoseconds)
-        life.busyUntil = max(life.busyUntil, life.pausedUntil)
+        incarnation.pausedUntil = max(incarnation.pausedUntil, simulation.clock.now + nanoseconds)
+        incarnation.busyUntil = max(incarnation.busyUntil, incarnation.pausedUntil)
     }
 
     /// The workers of that name begin nothing for so long, as if their disk were slow.
     package func holdUp(workers name: String, for nanoseconds: Int64) {
-        life.heldUpUntil[name] = simulation.clock.now + nanoseconds
+        incarnation.heldUpUntil[name] = simulation.clock.now + nanoseconds
     }
 
     /// What the wall clock shows beyond the time of the simulation.
@@ -85,15 +87,15 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     ///
     /// For a power cut, see ``SimulatedFileSystem/cutPower()``.
     package func end() {
-        guard life.isOn else { return }
-        life.isOn = false
+        guard incarnation.isOn else { return }
+        incarnation.isOn = false
         (files as? SimulatedFileSystem)?.processEnded()
-        (life.network ?? simulation.network).hostEnded(life)
+        (incarnation.network ?? simulation.network).hostEnded(incarnation)
     }
 }
 
 /// Whether a machine, or its process, still runs.
-final class MachineLife {
+final class MachineIncarnation {
     let host: String
     var isOn = true
     /// `nil` for the simulation's.

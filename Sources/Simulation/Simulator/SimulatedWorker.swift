@@ -5,7 +5,7 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let name: String
     private let simulation: Simulation
-    private let life: MachineLife
+    private let incarnation: MachineIncarnation
     private let clock: MachineClock
     private let strand: UInt64
     private var queue: [@Sendable () -> Void] = []
@@ -14,19 +14,24 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
     private var isStopped = false
     private var busyUntil: Int64 = 0
 
-    init(name: String, _ simulation: Simulation, _ life: MachineLife, _ clock: MachineClock) {
+    init(
+        name: String,
+        _ simulation: Simulation,
+        _ incarnation: MachineIncarnation,
+        _ clock: MachineClock
+    ) {
         self.name = name
         self.simulation = simulation
-        self.life = life
+        self.incarnation = incarnation
         self.clock = clock
-        strand = life.nextStrand()
+        strand = incarnation.nextStrand()
         super.init()
     }
 
     package override func execute(_ body: @escaping @Sendable () -> Void) {
         simulation.checkThread()
         precondition(!isStopped, "work given to a stopped worker")
-        guard life.isOn else { return }
+        guard incarnation.isOn else { return }
         queue.append(body)
         plan()
     }
@@ -37,7 +42,7 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
     ) {
         precondition(!isStopped, "work given to a stopped worker")
         simulation.after(clock.trueNanoseconds(max(0, nanoseconds))) { [self] in
-            guard life.isOn else { return }
+            guard incarnation.isOn else { return }
             queue.insert(body, at: 0)
             plan()
         }
@@ -47,7 +52,7 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
         isStopped = true
         let left = queue
         queue = []
-        for body in left where life.isOn { body() }
+        for body in left where incarnation.isOn { body() }
     }
 
     private func plan() {
@@ -61,8 +66,8 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
     }
 
     private func runNext() {
-        guard life.isOn, !queue.isEmpty else { return }
-        let earliest = max(life.pausedUntil, life.heldUpUntil[name] ?? 0)
+        guard incarnation.isOn, !queue.isEmpty else { return }
+        let earliest = max(incarnation.pausedUntil, incarnation.heldUpUntil[name] ?? 0)
         if earliest > simulation.clock.now {
             busyUntil = earliest
             return plan()

@@ -117,7 +117,7 @@ package struct Checkpoint: Sendable, Equatable {
         } catch MalformedBytes.unsupportedVersion(let version) {
             throw LogDamage(
                 path: path,
-                problem:
+                failure:
                     "the checkpoint has version \(version): a later version of this program wrote it;"
                     + " start that one, nothing is damaged",
                 isLaterVersion: true
@@ -125,7 +125,7 @@ package struct Checkpoint: Sendable, Equatable {
         } catch let error as MalformedBytes {
             throw LogDamage(
                 path: path,
-                problem: "the checkpoint is damaged (\(error))"
+                failure: "the checkpoint is damaged (\(error))"
             )
         }
     }

@@ -245,8 +245,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         }
     }
 
-    private func damage(_ problem: String) -> LogDamage {
-        LogDamage(path: home.path, problem: "the snapshot is damaged: \(problem)")
+    private func damage(_ failure: String) -> LogDamage {
+        LogDamage(path: home.path, failure: "the snapshot is damaged: \(failure)")
     }
 
     // MARK: Bytes that have arrived

@@ -133,7 +133,7 @@ package struct ProducerTable: Sendable, Equatable {
     /// Milliseconds after which a batch is not sent again: what the Java client waits for a delivery.
     ///
     /// aiokafka counts on after a first batch that it gave up, for ever.
-    package static let patienceWithStrangers: Int64 = 120_000
+    package static let unknownProducerTimeout: Int64 = 120_000
     /// Where the log ended when its deleted topic came back; only a leader sets it.
     ///
     /// A producer that has not written since may have used its sequence numbers on another topic of
@@ -330,7 +330,7 @@ package struct ProducerTable: Sendable, Equatable {
     private mutating func isLongStrange(_ batch: RecordBatch, now: Int64) -> Bool {
         if let known = strangers[batch.producerID], known.epoch == batch.producerEpoch {
             strangers[batch.producerID] = known
-            return now - known.since >= Self.patienceWithStrangers
+            return now - known.since >= Self.unknownProducerTimeout
         }
         strangers[batch.producerID] = (batch.producerEpoch, now)
         return false

@@ -37,9 +37,9 @@ package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertibl
 /// A checkpoint or a snapshot that is not what it was written as.
 package struct LogDamage: Error, CustomStringConvertible {
     package let path: String
-    package let problem: String
+    package let failure: String
     /// Nothing is damaged: a later release wrote the file.
     package var isLaterVersion = false
 
-    package var description: String { "\(path): \(problem)" }
+    package var description: String { "\(path): \(failure)" }
 }

@@ -99,7 +99,7 @@ package final class GroupCommitWAL: Sendable {
             clock: clock,
             metrics: metrics,
             resuming: resumed,
-            life: generator.next()
+            incarnation: generator.next()
         )
         inventory.setAvailabilityHandler { [weak self] in self?.retry() }
     }
@@ -379,7 +379,7 @@ package final class GroupCommitWAL: Sendable {
 
     /// Bytes that may be written again at once, for the disk's sake: where no next file can be made,
     /// what surely fits into the one in use, and nothing of the last room, which is for others.
-    package var roomToMove: Int {
+    package var freeSpaceForMoves: Int {
         if pressure >= .diskLow { return 0 }
         return inventory.cannotMakeNext ? configuration.reserveBytes / 2 : .max
     }

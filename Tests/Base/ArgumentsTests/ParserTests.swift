@@ -92,9 +92,9 @@ enum Sample {
         ("topic create a --mode=", "--mode is ''; expected fast or safe"),
         ("topic create a --pin 1234", "--pin is not valid; expected a whole number from 0 to 9"),
     ])
-    func `a wrong one is explained`(line: String, problem: String) {
+    func `a wrong one is explained`(line: String, reason: String) {
         let error = #expect(throws: UsageError.self) { try Sample.request(line) }
-        #expect(error?.description == problem)
+        #expect(error?.description == reason)
     }
 
     @Test func `help and version are given despite problems`() throws {

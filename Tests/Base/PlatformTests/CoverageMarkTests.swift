@@ -6,10 +6,10 @@ import Testing
 @Suite struct CoverageMarkTests {
     @Test func `who watches marks hears of those of its own thread`() {
         let watched = CoverageMark("watched")
-        let heard = Mutex<[UInt64]>([])
+        let recorder = Mutex<[UInt64]>([])
         CoverageMark.startCounting()
         CoverageMark.watch { mark, number, _ in
-            if mark == watched { heard.withLock { $0.append(number) } }
+            if mark == watched { recorder.withLock { $0.append(number) } }
         }
         watched.hit(1)
         let other = Thread { watched.hit(2) }
@@ -18,6 +18,6 @@ import Testing
         watched.hit(3)
         CoverageMark.watch(nil)
         watched.hit(4)
-        #expect(heard.withLock { $0 } == [1, 3])
+        #expect(recorder.withLock { $0 } == [1, 3])
     }
 }

@@ -285,8 +285,8 @@ import Testing
             }
         }
         #expect(end - begin >= .milliseconds(3))
-        let answer: Int = await worker.run { 42 }
-        #expect(answer == 42)
+        let response: Int = await worker.run { 42 }
+        #expect(response == 42)
         worker.stop()
     }
 }

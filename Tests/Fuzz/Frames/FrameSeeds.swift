@@ -21,10 +21,10 @@ enum FrameSeeds {
         seeds.append(("stream-cut", stream.dropLast(5)))
         let identity = NodeIdentity(cluster: "cluster", node: ReplicaID(1), incarnation: 7)
         let hello = Hello(versions: 1...2, stream: 1, caller: identity, called: ReplicaID(2))
-        let answer = HelloAnswer(versions: 1...1, refusal: .wrongNode, answering: identity)
+        let response = HelloResponse(versions: 1...1, refusal: .wrongNode, responder: identity)
         seeds.append(("hello", [2] + hello.bytes.dropFirst(Envelope.headerBytes).array))
         seeds.append(("hello-sealed", [2] + hello.bytes.array))
-        seeds.append(("answer", [2] + answer.bytes.dropFirst(Envelope.headerBytes).array))
+        seeds.append(("answer", [2] + response.bytes.dropFirst(Envelope.headerBytes).array))
         seeds.append(("sent", [3] + (0..<250).map { UInt8(truncatingIfNeeded: $0 * 67) }))
         return seeds
     }
@@ -84,7 +84,7 @@ enum FrameSeeds {
             bytes: ByteSlice("content"),
             isLast: true
         )
-        let answer = SnapshotAnswer(
+        let response = SnapshotResponse(
             group: 1,
             index: index,
             term: term,
@@ -94,13 +94,13 @@ enum FrameSeeds {
         )
         return messages.map { ($0, .messages([$1])) } + [
             ("all-messages", .messages(messages.map(\.1))),
-            ("beat", .beat(NodeBeat(sequence: 5, answered: 4, incarnation: 1 << 60))),
+            ("beat", .heartbeat(NodeHeartbeat(sequence: 5, acknowledged: 4, incarnation: 1 << 60))),
             ("snapshot-chunk", .snapshotChunk(chunk)),
-            ("snapshot-answer", .snapshotAnswer(answer)),
+            ("snapshot-answer", .snapshotResponse(response)),
             ("call", .call(PeerCall(id: 300, operation: 2, payload: ByteSlice("question")))),
             (
                 "answer",
-                .answer(PeerAnswer(id: 300, isRefused: false, payload: ByteSlice("answer")))
+                .response(PeerResponse(id: 300, isRefused: false, payload: ByteSlice("answer")))
             ),
         ]
     }

@@ -44,9 +44,9 @@ enum ReceivedGreeting {
             require(length == content.count, "a hello of \(content.count) bytes is not read")
             require((try? Hello.read(content)) == hello, "\(hello) is not read again")
         }
-        if let answer = try? HelloAnswer.read(bytes) {
-            let content = answer.bytes.dropFirst(Envelope.headerBytes)
-            require((try? HelloAnswer.read(content)) == answer, "\(answer) is not read again")
+        if let response = try? HelloResponse.read(bytes) {
+            let content = response.bytes.dropFirst(Envelope.headerBytes)
+            require((try? HelloResponse.read(content)) == response, "\(response) is not read again")
         }
         guard bytes.count >= Envelope.headerBytes else { return }
         _ = try? Envelope.contentLength(bytes, magic: Envelope.hello)

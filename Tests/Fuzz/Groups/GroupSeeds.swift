@@ -1,6 +1,6 @@
 import FuzzDriver
 
-/// Lives of groups: what `CoordinatorLife` reads, step by step.
+/// Lives of groups: what `CoordinatorRun` reads, step by step.
 enum GroupSeeds {
     static func all() -> [FuzzProgram.Seed] {
         let join: [UInt8] = [0, 2, 0, 0, 10, 0, 100, 0]
@@ -12,7 +12,7 @@ enum GroupSeeds {
         let written: [UInt8] = [8, 0]
         let commit: [UInt8] = [5, 0, 64, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0]
         let simple: [UInt8] = [5, 1, 0, 255, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0]
-        let beat: [UInt8] = [3, 0, 64, 1, 0]
+        let heartbeat: [UInt8] = [3, 0, 64, 1, 0]
         let leave: [UInt8] = [4, 5, 0, 1, 64, 0]
         let long: [UInt8] = [11, 255, 255]
         let topic: [UInt8] = [0xb3, 0, 0xb3, 0]
@@ -61,10 +61,19 @@ enum GroupSeeds {
                     ].joined()
                 )
             ),
-            ("one-member", join + wait + sync + written + beat + commit + written + leave + wait),
+            (
+                "one-member",
+                join + wait + sync + written + heartbeat + commit + written + leave + wait
+            ),
             ("known-member", joinNew + joinAgain + wait + sync + written + commit + written),
-            ("static-member", joinStatic + wait + sync + written + joinStatic + written + beat),
-            ("two-members", join + join + wait + sync + written + join + beat + sync + written),
+            (
+                "static-member",
+                joinStatic + wait + sync + written + joinStatic + written + heartbeat
+            ),
+            (
+                "two-members",
+                join + join + wait + sync + written + join + heartbeat + sync + written
+            ),
             ("simple-commits", simple + written + simple + written + [7, 2, 1, 1] + written),
             ("failed-write", join + wait + sync + [8, 3] + joinAgain + wait + sync + written),
             (

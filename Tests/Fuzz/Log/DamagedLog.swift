@@ -28,9 +28,9 @@ enum DamagedLog {
         let isCut = paths.contains { files.contents($0).count < image.files.contents($0).count }
         let marker = "/wal/" + FileName.cleanShutdown
         let isEndKnown = image.isClean && files.contents(marker) == image.files.contents(marker)
-        let life: LogLife
+        let run: LogRun
         do throws(WALError) {
-            life = try LogLife(files)
+            run = try LogRun(files)
         } catch {
             require(
                 isHeadTouched || isCut || touched.dropLast().contains(true)
@@ -39,8 +39,8 @@ enum DamagedLog {
             )
             return
         }
-        check(life.found, of: image, touched, isEndKnown: isEndKnown)
-        life.checkGoesOn(files, closing: image.isClean)
+        check(run.found, of: image, touched, isEndKnown: isEndKnown)
+        run.checkGoesOn(files, closing: image.isClean)
     }
 
     private static func check(

@@ -20,37 +20,37 @@ struct LogImage: Sendable {
     let isClean: Bool
 
     static let all: [LogImage] = [
-        LogImage(seed: 1, lives: 1, turns: 3, isClean: false),
-        LogImage(seed: 2, lives: 1, turns: 3, isClean: true),
-        LogImage(seed: 3, lives: 2, turns: 12, isClean: false),
-        LogImage(seed: 4, lives: 3, turns: 12, isClean: true),
+        LogImage(seed: 1, incarnations: 1, turns: 3, isClean: false),
+        LogImage(seed: 2, incarnations: 1, turns: 3, isClean: true),
+        LogImage(seed: 3, incarnations: 2, turns: 12, isClean: false),
+        LogImage(seed: 4, incarnations: 3, turns: 12, isClean: true),
     ]
 
-    private init(seed: UInt64, lives: Int, turns: Int, isClean: Bool) {
+    private init(seed: UInt64, incarnations: Int, turns: Int, isClean: Bool) {
         var generator = SeededGenerator(seed: seed)
         let files = FaultyFileSystem()
         var records: [FoundRecord] = []
         var places: [WALPosition] = []
-        for number in 1...lives {
-            let life: LogLife
+        for number in 1...incarnations {
+            let run: LogRun
             do throws(WALError) {
-                life = try LogLife(files, seed: generator.next())
+                run = try LogRun(files, seed: generator.next())
             } catch {
                 finding("a log that nobody touched is refused: \(error)")
             }
             for _ in 0..<turns {
                 let batch = (0..<1 + generator.below(4)).map { _ in Self.record(&generator) }
-                places += life.write(batch)
+                places += run.write(batch)
                 records += batch.map { FoundRecord($0) }
             }
             if number == 2, let last = places.last, last.file > 1 {
-                life.log.release(before: last.file)
-                life.machine.settle()
+                run.log.release(before: last.file)
+                run.machine.settle()
                 let kept = places.firstIndex { $0.file >= last.file } ?? places.count
                 records.removeFirst(kept)
                 places.removeFirst(kept)
             }
-            if number < lives || isClean { life.close() }
+            if number < incarnations || isClean { run.close() }
         }
         self.files = files
         self.records = records

@@ -43,24 +43,24 @@ enum ClientStream {
                         "frame \(count) is not what was sent"
                     )
                     count += 1
-                    let answers = Answers()
+                    let responses = Responses()
                     let response = PendingResponse(
                         requestBytes: frame.count,
                         arrived: 0,
-                        owner: answers
+                        owner: responses
                     )
                     do {
                         try router.begin(frame, from: client, response)
-                        require(answers.count == 1, "\(answers.count) answers to a request")
+                        require(responses.count == 1, "\(responses.count) answers to a request")
                     } catch {
-                        require(answers.count == 0, "an answer to what was not begun")
+                        require(responses.count == 0, "an answer to what was not begun")
                     }
                 }
-                require(expected.problem == nil, "\(expected.problem.debugDescription) passed")
+                require(expected.failure == nil, "\(expected.failure.debugDescription) passed")
             } catch {
                 require(
-                    error as? FrameProblem == expected.problem,
-                    "\(error) instead of \(expected.problem.debugDescription)"
+                    error as? FrameLengthError == expected.failure,
+                    "\(error) instead of \(expected.failure.debugDescription)"
                 )
             }
             require(count == expected.frames.count, "\(count) of \(expected.frames.count) frames")
@@ -70,7 +70,7 @@ enum ClientStream {
     }
 }
 
-private final class Answers: ResponseOwner, @unchecked Sendable {
+private final class Responses: ResponseOwner, @unchecked Sendable {
     // Unchecked: there is one thread.
     private(set) var count = 0
 
@@ -81,22 +81,22 @@ private final class Answers: ResponseOwner, @unchecked Sendable {
 private struct Cut {
     var frames: [ByteSlice] = []
     /// What ends the stream other than a close at a frame's end.
-    var problem: FrameProblem?
+    var failure: FrameLengthError?
 
     init(_ bytes: ByteSlice, limit: Int) {
         var rest = bytes
         while !rest.isEmpty {
             guard rest.count >= 4 else {
-                problem = .cutShort
+                failure = .cutShort
                 return
             }
-            do throws(FrameProblem) {
+            do throws(FrameLengthError) {
                 let length = try FrameLength.check(rest, limit: limit)
                 guard rest.count >= 4 + length else { throw .cutShort }
                 frames.append(rest[4..<4 + length])
                 rest = rest.dropFirst(4 + length)
             } catch {
-                problem = error
+                failure = error
                 return
             }
         }

@@ -21,9 +21,9 @@ struct RequestType: Sendable {
     init<R: AuthorizedRequest & Equatable>(_ type: R.Type) where R.Response: Equatable {
         (key, request, response) = (R.apiKey, Codec(R.self), Codec(R.Response.self))
         // It has every version of its API, and does nothing but check the request.
-        handler = AnyRequestHandler(R.validVersions) { (request: R, context, answer) in
+        handler = AnyRequestHandler(R.validVersions) { (request: R, context, reply) in
             RoundTrip.check(request, version: context.apiVersion, decodedFrom: .max)
-            answer.give(nil)
+            reply.give(nil)
         }
     }
 

@@ -68,9 +68,9 @@ import Testing
 
     @Test(arguments: [0, -1, 99] as [Int8])
     func `an unknown code is an error, not a wildcard`(code: Int8) {
-        #expect(throws: MetadataProblem.self) { try found(type: code) }
-        #expect(throws: MetadataProblem.self) { try found(nil, code) }
-        #expect(throws: MetadataProblem.self) { try found(operation: code) }
-        #expect(throws: MetadataProblem.self) { try found(permission: code) }
+        #expect(throws: MetadataError.self) { try found(type: code) }
+        #expect(throws: MetadataError.self) { try found(nil, code) }
+        #expect(throws: MetadataError.self) { try found(operation: code) }
+        #expect(throws: MetadataError.self) { try found(permission: code) }
     }
 }

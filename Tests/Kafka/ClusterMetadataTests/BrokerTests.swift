@@ -6,7 +6,7 @@ import Testing
 @Suite struct BrokerTests {
     private var cluster = Cluster()
 
-    private mutating func register(_ broker: BrokerRegistration) -> MetadataAnswer {
+    private mutating func register(_ broker: BrokerRegistration) -> MetadataResult {
         cluster.run(.registerBroker(broker, clusterID: Cluster.clusterID))
     }
 
@@ -40,17 +40,17 @@ import Testing
     @Test mutating func `a wiped disk is refused, and both disks are named`() {
         cluster.silence(2)
         let wiped = Cluster.broker(2, disk: 9, run: 1)
-        let answer = register(wiped)
-        #expect(answer.code == .duplicateBrokerRegistration)
-        #expect(answer.text.contains("\(wiped.directoryID)"))
-        #expect(answer.text.contains("\(Cluster.broker(2).directoryID)"))
+        let result = register(wiped)
+        #expect(result.code == .duplicateBrokerRegistration)
+        #expect(result.text.contains("\(wiped.directoryID)"))
+        #expect(result.text.contains("\(Cluster.broker(2).directoryID)"))
         #expect(cluster.image.broker(2)?.registration == Cluster.broker(2))
     }
 
     @Test mutating func `a second node under an id that is alive is refused, with both named`() {
-        let answer = register(Cluster.broker(2, disk: 9, host: "other"))
-        #expect(answer.code == .duplicateBrokerRegistration)
-        #expect(answer.text.contains("node2:5001") && answer.text.contains("other:5001"))
+        let result = register(Cluster.broker(2, disk: 9, host: "other"))
+        #expect(result.code == .duplicateBrokerRegistration)
+        #expect(result.text.contains("node2:5001") && result.text.contains("other:5001"))
     }
 
     @Test mutating func `a copied disk is refused while the first lives, here or under another id`()
@@ -66,9 +66,9 @@ import Testing
     }
 
     @Test mutating func `a node of another cluster is refused, and both clusters are named`() {
-        let answer = cluster.run(.registerBroker(Cluster.broker(4), clusterID: "BBBB"))
-        #expect(answer.code == .inconsistentClusterId)
-        #expect(answer.text.contains("BBBB") && answer.text.contains(Cluster.clusterID))
+        let result = cluster.run(.registerBroker(Cluster.broker(4), clusterID: "BBBB"))
+        #expect(result.code == .inconsistentClusterId)
+        #expect(result.text.contains("BBBB") && result.text.contains(Cluster.clusterID))
         #expect(cluster.image.broker(4) == nil)
     }
 
@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test mutating func `a fence for an earlier registration does not hold the next one`() {
-        let fence = cluster.controller.brokerIsSilent(2).records
+        let fence = cluster.controller.brokerTimedOut(2).records
         #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
         var image = cluster.image
         for record in fence { image.replay(record) }
@@ -137,10 +137,10 @@ import Testing
         var alone = Cluster(brokers: nil)
         let decision = alone.controller.registerBroker(host: "h", port: 1, rack: nil)
         #expect(decision.records.count == 1 && alone.image.broker(1)?.epoch == 0)
-        let answer = alone.run(
+        let result = alone.run(
             .registerBroker(Cluster.broker(1), clusterID: Cluster.clusterID)
         )
-        #expect(answer == .brokerEpoch(1))
+        #expect(result == .brokerEpoch(1))
     }
 
     @Test mutating func `producer ids go to brokers that are registered, in blocks`() {

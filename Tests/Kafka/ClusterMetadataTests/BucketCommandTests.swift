@@ -49,8 +49,8 @@ import Testing
         return cluster
     }
 
-    private func refusal(_ answer: MetadataAnswer) -> String {
-        guard case .refused(let outcome) = answer else { return "not refused" }
+    private func refusal(_ result: MetadataResult) -> String {
+        guard case .refused(let outcome) = result else { return "not refused" }
         return outcome.message ?? ""
     }
 

@@ -18,10 +18,10 @@ import Testing
         _ key: String,
         _ change: MetadataController.ConfigChange
     ) -> ErrorCode? {
-        let answer = cluster.run(
+        let result = cluster.run(
             .alterEntityConfigs(.clientMetrics(name), [.init(key, change)], validateOnly: false)
         )
-        guard case .refused(let outcome) = answer else { return nil }
+        guard case .refused(let outcome) = result else { return nil }
         return outcome.code
     }
 

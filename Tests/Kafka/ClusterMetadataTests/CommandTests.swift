@@ -67,7 +67,7 @@ import Testing
         ]),
     ]
 
-    static let answers: [MetadataAnswer] = [
+    static let responses: [MetadataResult] = [
         .outcomes([.done, .init(.invalidPartitions, "é"), .init(.unknownServerError)]),
         .outcomes([]),
         .topics([
@@ -98,13 +98,13 @@ import Testing
         }
     }
 
-    @Test(arguments: answers)
-    func `an answer is read as it was written, or refused`(_ answer: MetadataAnswer) throws {
-        let bytes = answer.encoded()
-        #expect(try MetadataAnswer(decoding: bytes) == answer)
+    @Test(arguments: responses)
+    func `an answer is read as it was written, or refused`(_ result: MetadataResult) throws {
+        let bytes = result.encoded()
+        #expect(try MetadataResult(decoding: bytes) == result)
         for count in 0..<bytes.count {
             #expect(throws: MalformedBytes.self) {
-                try MetadataAnswer(decoding: bytes.prefix(count))
+                try MetadataResult(decoding: bytes.prefix(count))
             }
         }
     }
@@ -116,15 +116,15 @@ import Testing
         }
         for head: [UInt8] in [[1, 1], [0, 0], [0, 6]] {
             let bytes = ByteSlice(head + [UInt8](repeating: 0, count: 60))
-            #expect(throws: MalformedBytes.self) { try MetadataAnswer(decoding: bytes) }
+            #expect(throws: MalformedBytes.self) { try MetadataResult(decoding: bytes) }
         }
     }
 
     @Test func `a message longer than an answer takes is cut`() throws {
-        let long = MetadataAnswer.refused(
+        let long = MetadataResult.refused(
             .init(.invalidConfig, String(repeating: "é", count: 70_000))
         )
-        let read = try MetadataAnswer(decoding: long.encoded())
+        let read = try MetadataResult(decoding: long.encoded())
         #expect(read.text.count == 1_001 && read.code == .invalidConfig)
     }
 
@@ -155,7 +155,7 @@ import Testing
             for record in decision.records {
                 #expect(try MetadataRecord(decoding: record.encoded()) == record)
             }
-            _ = decision.answer.encoded()
+            _ = decision.result.encoded()
         }
         #expect(carriedOut > 20_000)
     }
@@ -163,12 +163,12 @@ import Testing
     @Test func `damaged answers never trap`() {
         var generator = SeededGenerator(seed: 12)
         for round in 0..<20_000 {
-            var bytes = Self.answers[round % Self.answers.count].encoded().array
+            var bytes = Self.responses[round % Self.responses.count].encoded().array
             for _ in 0...generator.below(3) {
                 bytes[generator.below(bytes.count)] = UInt8(generator.below(256))
             }
-            if let answer = try? MetadataAnswer(decoding: ByteSlice(bytes)) {
-                _ = answer.encoded()
+            if let result = try? MetadataResult(decoding: ByteSlice(bytes)) {
+                _ = result.encoded()
             }
         }
     }
@@ -222,7 +222,7 @@ import Testing
     @Test func `each topic of a command succeeds or fails by itself`() {
         var cluster = Cluster()
         cluster.create("old", number: 9)
-        let answer = cluster.run(
+        let result = cluster.run(
             .createTopics(
                 [
                     .init(id: Cluster.id(1), name: "a"), .init(id: Cluster.id(2), name: "old"),
@@ -232,8 +232,8 @@ import Testing
                 validateOnly: false
             )
         )
-        guard case .topics(let outcomes) = answer else {
-            Issue.record("\(answer)")
+        guard case .topics(let outcomes) = result else {
+            Issue.record("\(result)")
             return
         }
         let codes = outcomes.map(\.outcome.code)

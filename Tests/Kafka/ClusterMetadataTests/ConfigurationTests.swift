@@ -120,7 +120,7 @@ import Testing
             .init(name: "u", configs: [("min.insync.replicas", "4")]),
             id: KafkaUUID(high: 1, low: 2)
         )
-        #expect(made.answer.configs == ["min.insync.replicas": "4"])
+        #expect(made.result.configs == ["min.insync.replicas": "4"])
     }
 
     @Test mutating func `the compaction lags are checked against each other, over all layers`() {
@@ -142,7 +142,7 @@ import Testing
             .init(name: "u", configs: repeats + [("preallocate", "TRUE")]),
             id: KafkaUUID(high: 1, low: 2)
         )
-        #expect(made.answer.configs == ["retention.ms": "999", "preallocate": "true"])
+        #expect(made.result.configs == ["retention.ms": "999", "preallocate": "true"])
         #expect(made.records.count == 4)
     }
 

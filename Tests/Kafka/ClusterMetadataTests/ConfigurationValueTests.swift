@@ -64,7 +64,7 @@ import Testing
     @Test(arguments: refusals)
     func `a bad value is refused in a short message that names the key`(name: String, text: String)
     {
-        let error = #expect(throws: MetadataProblem.self) { try validated(name, text) }
+        let error = #expect(throws: MetadataError.self) { try validated(name, text) }
         #expect(error?.code == .invalidConfig)
         #expect(error?.message.hasPrefix(name) == true)
         #expect((error?.message.utf8.count ?? 0) < 500)
@@ -79,7 +79,7 @@ import Testing
         name: String,
         text: String
     ) throws {
-        let error = #expect(throws: MetadataProblem.self) {
+        let error = #expect(throws: MetadataError.self) {
             try validated(name, text, at: .initial)
         }
         #expect(error?.message.contains("upgrade every node") == true)
@@ -118,7 +118,7 @@ import Testing
     }
 
     @Test func `write caching needs its level, and yields to a key that asks for earlier syncs`() {
-        #expect(throws: MetadataProblem.self) {
+        #expect(throws: MetadataError.self) {
             try validated("write.caching", "true", at: .level3)
         }
         #expect(!effective([:]).cachesWrites)

@@ -29,13 +29,13 @@ import Testing
         _ value: String?,
         as user: String?,
         validateOnly: Bool = false
-    ) throws -> MetadataAnswer {
+    ) throws -> MetadataResult {
         let change = MetadataCommand.ConfigAlteration(key, value.map { .set($0) } ?? .delete)
         var command = MetadataCommand(
             .alterEntityConfigs(.group("g"), [change], validateOnly: validateOnly)
         )
         if let user { (command.principal, command.host) = ("User:\(user)", "::1") }
-        return cluster.controller.handle(try MetadataCommand(decoding: command.encoded())).answer
+        return cluster.controller.handle(try MetadataCommand(decoding: command.encoded())).result
     }
 
     private var authors: [String]? {

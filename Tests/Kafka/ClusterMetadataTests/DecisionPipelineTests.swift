@@ -10,13 +10,13 @@ import Testing
         _ name: String,
         _ number: Int
     ) throws -> DecisionPipeline.Pending<MetadataImage.Topic> {
-        try pipeline.decide { (controller) throws(MetadataProblem) in
+        try pipeline.decide { (controller) throws(MetadataError) in
             try controller.createTopic(.init(name: name), id: Cluster.id(number))
         }
     }
 
     @Test mutating func `only a leader decides`() {
-        #expect(throws: MetadataProblem.self) { try create("t", 1) }
+        #expect(throws: MetadataError.self) { try create("t", 1) }
     }
 
     @Test mutating func `decisions see each other before they are committed`() throws {
@@ -26,11 +26,11 @@ import Testing
         let clash = try create("t", 3)
         #expect(pipeline.committed.topicCount == 0 && pipeline.decided.topicCount == 2)
         #expect(pipeline.recordsUnderWay == 4)
-        guard case .failure(let problem) = clash.result else {
+        guard case .failure(let failure) = clash.result else {
             Issue.record("created twice")
             return
         }
-        #expect(problem.code == .topicAlreadyExists)
+        #expect(failure.code == .topicAlreadyExists)
         #expect(pipeline.state(of: clash.ticket) == .waiting)
         pipeline.replay(first.records)
         #expect(pipeline.state(of: first.ticket) == .committed)
@@ -85,8 +85,8 @@ import Testing
         do {
             _ = try create("v", 3)
             Issue.record("no limit")
-        } catch let problem as MetadataProblem {
-            #expect(problem.code == .throttlingQuotaExceeded)
+        } catch let failure as MetadataError {
+            #expect(failure.code == .throttlingQuotaExceeded)
         }
         pipeline.replay(first.records)
         _ = try create("v", 3)
@@ -123,7 +123,7 @@ private struct LeadershipWorld {
 
     private struct UnderWay {
         let asked: Asked
-        let pending: DecisionPipeline.Pending<MetadataAnswer>
+        let pending: DecisionPipeline.Pending<MetadataResult>
     }
 
     var nodes: [DecisionPipeline]
@@ -207,7 +207,7 @@ private struct LeadershipWorld {
             case .topic(let name, let number):
                 .createTopics([.init(id: Cluster.id(number), name: name)], validateOnly: false)
             }
-        let pending = try nodes[node].decide { (controller) throws(MetadataProblem) in
+        let pending = try nodes[node].decide { (controller) throws(MetadataError) in
             controller.handle(.init(request, isRetry: isRetry))
         }
         if generator.below(10) == 0 { return nodes[node].withdraw(pending) }

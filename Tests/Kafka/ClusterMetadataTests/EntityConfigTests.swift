@@ -32,8 +32,8 @@ import Testing
         let changes = values.map { key, value in
             MetadataCommand.ConfigAlteration(key, value.map { .set($0) } ?? .delete)
         }
-        let answer = cluster.run(.alterEntityConfigs(entity, changes, validateOnly: validateOnly))
-        guard case .refused(let outcome) = answer else { return nil }
+        let result = cluster.run(.alterEntityConfigs(entity, changes, validateOnly: validateOnly))
+        guard case .refused(let outcome) = result else { return nil }
         return outcome.code
     }
 

@@ -17,7 +17,7 @@ import Testing
             running[id] = NodeIncarnation.number(startedAt: milliseconds, supports: level)
         }
 
-        mutating func register(_ id: Int32, _ level: FeatureLevel) throws(MetadataProblem) {
+        mutating func register(_ id: Int32, _ level: FeatureLevel) throws(MetadataError) {
             start(id, level)
             let registration = BrokerRegistration(
                 id: id,
@@ -80,7 +80,7 @@ import Testing
         try cluster.register(1, .level2)
         _ = cluster.finalize()
         for id: Int32 in [1, 2] {
-            let refusal = #expect(throws: MetadataProblem.self) {
+            let refusal = #expect(throws: MetadataError.self) {
                 try cluster.register(id, .initial)
             }
             #expect(refusal?.rejectsRegistration == true)
@@ -91,11 +91,11 @@ import Testing
     @Test func `node 0 does not join nodes that may be of release 0_1_0`() throws {
         var cluster = Cluster()
         try cluster.register(1, .initial)
-        #expect(throws: MetadataProblem.self) { try cluster.register(0, .level2) }
+        #expect(throws: MetadataError.self) { try cluster.register(0, .level2) }
         try cluster.register(1, .level2)
-        #expect(throws: MetadataProblem.self) { try cluster.register(0, .initial) }
+        #expect(throws: MetadataError.self) { try cluster.register(0, .initial) }
         try cluster.register(0, .level2)
-        #expect(throws: MetadataProblem.self) { try cluster.register(2, .initial) }
+        #expect(throws: MetadataError.self) { try cluster.register(2, .initial) }
         #expect(cluster.controller.decided.brokers.map(\.id) == [0, 1])
     }
 

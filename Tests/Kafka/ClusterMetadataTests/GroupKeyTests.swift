@@ -29,11 +29,11 @@ import Testing
         of entity: ConfigEntity? = .group("g")
     ) -> ErrorCode? {
         let changes = [MetadataCommand.ConfigAlteration(key, .set(value))]
-        let answer = cluster.run(
+        let result = cluster.run(
             entity.map { .alterEntityConfigs($0, changes, validateOnly: false) }
                 ?? .alterBrokerConfigs(changes, validateOnly: false)
         )
-        guard case .refused(let outcome) = answer else { return nil }
+        guard case .refused(let outcome) = result else { return nil }
         return outcome.code
     }
 

@@ -14,7 +14,7 @@ import Testing
         epoch: Int32,
         inSync: [Int32] = [1, 2, 3],
         by broker: Int32? = nil
-    ) -> MetadataAnswer {
+    ) -> MetadataResult {
         cluster.report(
             [.init(groupID: 1, .init(leader: leader, epoch: epoch, inSync: inSync))],
             by: broker ?? leader

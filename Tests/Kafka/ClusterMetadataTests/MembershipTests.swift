@@ -65,8 +65,10 @@ import Testing
         let new = [Int32(1): Cluster.id(1), 2: Cluster.id(2)]
         image.recover(survivors: new, sources: [1: 2], epoch: 500)
         #expect(image.brokers.map(\.id) == [1, 2] && image.removedNodes.count == 4)
-        #expect(image.partition(ofGroup: 1)?.beginning(on: 2) == .founder(voters: [2]))
-        #expect(image.partition(ofGroup: 1)?.beginning(on: 1) == .joiner(after: 500, index: 0))
+        #expect(image.partition(ofGroup: 1)?.beginning(on: 2) == .initialVoter(voters: [2]))
+        #expect(
+            image.partition(ofGroup: 1)?.beginning(on: 1) == .addedReplica(after: 500, index: 0)
+        )
         for node in Int32(1)...4 {
             #expect(image.partition(ofGroup: 2)?.beginning(on: node) == nil)
         }

@@ -15,10 +15,10 @@ import Testing
     private mutating func create(
         _ topic: NewTopic,
         validateOnly: Bool = false
-    ) throws(MetadataProblem) -> MetadataImage.Topic {
+    ) throws(MetadataError) -> MetadataImage.Topic {
         nextID += 1
         let id = KafkaUUID(high: 7, low: nextID)
-        return try controller.createTopic(topic, id: id, validateOnly: validateOnly).answer
+        return try controller.createTopic(topic, id: id, validateOnly: validateOnly).result
     }
 
     private mutating func refusal(of topic: NewTopic) -> ErrorCode? {
@@ -58,7 +58,7 @@ import Testing
             id: KafkaUUID(high: 1, low: 1)
         )
         for record in decision.records { committed.replay(record) }
-        #expect(committed.topic("t")?.partitions == decision.answer.partitions)
+        #expect(committed.topic("t")?.partitions == decision.result.partitions)
         #expect(committed.topic("t")?.configs == ["retention.ms": "5"])
         #expect(committed.nextGroupID == controller.decided.nextGroupID)
     }
@@ -137,7 +137,7 @@ import Testing
         let topic = try create(NewTopic(name: "t"))
         let records = try controller.deleteTopic(topic).records
         #expect(records == [.removeTopic(id: topic.id)])
-        #expect(throws: MetadataProblem.self) { try controller.deleteTopic(topic) }
+        #expect(throws: MetadataError.self) { try controller.deleteTopic(topic) }
         let again = try create(NewTopic(name: "t"))
         #expect(again.id != topic.id && again.partitions[0].groupID == 4)
     }
@@ -199,7 +199,7 @@ import Testing
 
     @Test mutating func `the broker's own topics keep their number of partitions`() throws {
         _ = try create(NewTopic(name: "__consumer_offsets"))
-        #expect(throws: MetadataProblem.self) {
+        #expect(throws: MetadataError.self) {
             try controller.addPartitions(
                 to: "__consumer_offsets",
                 count: 4,
@@ -212,9 +212,9 @@ import Testing
     // MARK: Producer ids and brokers
 
     @Test mutating func `producer ids are set aside once`() {
-        #expect(controller.reserveProducerIDs(1_000).answer == 0..<1_000)
+        #expect(controller.reserveProducerIDs(1_000).result == 0..<1_000)
         let second = controller.reserveProducerIDs(10)
-        #expect(second.answer == 1_000..<1_010 && second.records == [.producerIDs(next: 1_010)])
+        #expect(second.result == 1_000..<1_010 && second.records == [.producerIDs(next: 1_010)])
     }
 
     @Test mutating func `a broker that has not changed registers without a record`() {

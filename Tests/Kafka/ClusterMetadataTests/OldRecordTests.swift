@@ -38,7 +38,7 @@ import Testing
         #expect(topic.id == KafkaUUID(high: 0x0123_4567_89ab_cdef, low: 0xfedc_ba98_7654_3210))
         #expect(topic.partitions.map(\.groupID) == [1, 2])
         #expect(topic.partitions.allSatisfy { $0.replicas == [1] })
-        #expect(topic.partitions[0].beginning(on: 1) == .founder(voters: [1]))
+        #expect(topic.partitions[0].beginning(on: 1) == .initialVoter(voters: [1]))
         #expect(topic.configs == ["retention.ms": "5"])
         #expect(image.brokerConfigs == ["log.retention.ms": "9"])
         #expect(image.nextProducerID == 1_000 && image.nextGroupID == 3)

@@ -114,24 +114,24 @@ import Testing
     @Test mutating func `a partition added while others move has as many replicas as their target`()
     {
         #expect(reassign([1, 2, 4]) == ErrorCode.none)
-        let answer = cluster.run(
+        let result = cluster.run(
             .createPartitions([.init(topic: "t", count: 2)], validateOnly: false)
         )
-        #expect(answer.code == ErrorCode.none)
+        #expect(result.code == ErrorCode.none)
         #expect(cluster.image.topic("t")?.partitions.map(\.replicas.count) == [4, 3])
     }
 
     // MARK: How replicas begin
 
     @Test mutating func `only first members begin as voters`() {
-        #expect(cluster.partition("t")?.beginning(on: 2) == .founder(voters: [1, 2, 3]))
+        #expect(cluster.partition("t")?.beginning(on: 2) == .initialVoter(voters: [1, 2, 3]))
         #expect(cluster.partition("t")?.beginning(on: 4) == nil)
         #expect(reassign([1, 2, 4]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 4) == .joiner(after: 1, index: 0))
-        #expect(cluster.partition("t")?.beginning(on: 2) == .founder(voters: [1, 2, 3]))
+        #expect(cluster.partition("t")?.beginning(on: 4) == .addedReplica(after: 1, index: 0))
+        #expect(cluster.partition("t")?.beginning(on: 2) == .initialVoter(voters: [1, 2, 3]))
         #expect(report(.init(voters: [1, 2, 4])) == ErrorCode.none)
         #expect(reassign([1, 2, 3]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .joiner(after: 1, index: 40))
+        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
     }
 
     @Test mutating func `who joins is told of every term in which it may have been here before`() {
@@ -143,12 +143,12 @@ import Testing
         #expect(report(.init(voters: [1, 2]), epoch: 5, commit: 90) == ErrorCode.none)
         #expect(cluster.partition("t")?.replicas == [1, 2])
         #expect(reassign([1, 2, 3]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .joiner(after: 5, index: 90))
+        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 5, index: 90))
     }
 
     @Test mutating func `one that is to leave and has not begun yet begins as the voter it is`() {
         #expect(reassign([1, 2]) == ErrorCode.none)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .founder(voters: [1, 2, 3]))
+        #expect(cluster.partition("t")?.beginning(on: 3) == .initialVoter(voters: [1, 2, 3]))
         cluster.electPreferred()
         cluster.silence(3)
         cluster.run(.replaceBroker(id: 3, directoryID: Cluster.broker(3).directoryID))
@@ -181,11 +181,11 @@ import Testing
         #expect(cluster.partition("t")?.assignment.renewing == [3])
         #expect(report(.init(voters: [1, 2])) == ErrorCode.none)
         #expect(cluster.partition("t")?.assignment.rejoining == [3])
-        #expect(cluster.partition("t")?.beginning(on: 3) == .joiner(after: 1, index: 40))
+        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
         #expect(report(.init(voters: [1, 2], learners: [3])) == ErrorCode.none)
         #expect(report(.init(voters: [1, 2, 3])) == ErrorCode.none)
         #expect(cluster.partition("t")?.assignment.isMoving == false)
-        #expect(cluster.partition("t")?.beginning(on: 3) == .joiner(after: 1, index: 40))
+        #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
     }
 
     @Test mutating func `a reassignment taken back twice by one request is taken back once`() {

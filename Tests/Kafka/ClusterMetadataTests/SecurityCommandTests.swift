@@ -181,8 +181,8 @@ import Testing
         let good = SecurityRecord.quota(Self.alice, .producerByteRate, 5)
         let changes = [[good, .quota(Self.alice, .consumerByteRate, -1)], [good]]
         let before = cluster.log.count
-        let answer = cluster.run(.security(.alter(changes: changes, validateOnly: true)))
-        #expect(answer.errorCodes == [.invalidRequest, .none])
+        let result = cluster.run(.security(.alter(changes: changes, validateOnly: true)))
+        #expect(result.errorCodes == [.invalidRequest, .none])
         cluster.run(.security(.alter(changes: [changes[0]], validateOnly: false)))
         #expect(cluster.image.quotas.isEmpty && cluster.log.count == before)
     }
@@ -257,7 +257,7 @@ extension Cluster {
     }
 }
 
-extension MetadataAnswer {
+extension MetadataResult {
     fileprivate var errorCodes: [ErrorCode] {
         switch self {
         case .outcomes(let outcomes): outcomes.map(\.code)

@@ -58,7 +58,7 @@ import Testing
         #expect(cluster.create("t", [Self.enable: "true"]).contains("object.store.url"))
         #expect(cluster.create("t", [Self.enable: "false"]) == "")
         #expect(cluster.alter("t", [Self.enable: "TRUE"]).contains("object.store.url"))
-        let error = #expect(throws: MetadataProblem.self) {
+        let error = #expect(throws: MetadataError.self) {
             try cluster.controller.alterBrokerConfigs(
                 [("log.remote.storage.enable", .set("true"))],
                 validateOnly: false

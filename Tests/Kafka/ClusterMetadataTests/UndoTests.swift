@@ -30,7 +30,7 @@ import Testing
     }
 
     @discardableResult
-    private mutating func deleteRecords(on node: Int32 = 1) -> MetadataAnswer {
+    private mutating func deleteRecords(on node: Int32 = 1) -> MetadataResult {
         cluster.run(.undo(.deleteRecords(topicID: Cluster.id(1), node: node, isMirror: false)))
     }
 
@@ -292,6 +292,6 @@ import Testing
             command.principal = "User:alice"
             #expect(try MetadataCommand(decoding: command.encoded()) == command)
         }
-        #expect(try MetadataAnswer(decoding: MetadataAnswer.act(7).encoded()) == .act(7))
+        #expect(try MetadataResult(decoding: MetadataResult.act(7).encoded()) == .act(7))
     }
 }

@@ -16,7 +16,7 @@ enum CodecProbe {
         let types = Dictionary(uniqueKeysWithValues: MessageCatalog.all.map { ($0.name, $0) })
         while let line = readLine() {
             do {
-                print(try answer(line, types))
+                print(try respond(line, types))
             } catch {
                 print("error: \(error)")
             }
@@ -25,7 +25,7 @@ enum CodecProbe {
         }
     }
 
-    private static func answer(
+    private static func respond(
         _ line: String,
         _ types: [String: any KafkaMessage.Type]
     ) throws -> String {

@@ -150,7 +150,7 @@ extension Coordinator {
             #expect(try coordinator.ask(.join("a")).code == .groupIdNotFound)
             #expect(coordinator.state() == "Stable")
         }
-        _ = try coordinator.formGroup([Joiner(type: "connect")])
+        _ = try coordinator.formGroup([JoiningMember(type: "connect")])
         #expect(try coordinator.ask(.join("a")).code == .groupIdNotFound)
     }
 

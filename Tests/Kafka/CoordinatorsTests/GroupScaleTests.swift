@@ -6,10 +6,10 @@ import Testing
 @testable import Coordinators
 
 @Suite struct GroupScaleTests {
-    private func expectLinearWork(_ life: (_ members: Int) throws -> Void) rethrows {
+    private func expectLinearWork(_ incarnation: (_ members: Int) throws -> Void) rethrows {
         let visits = try [30, 300].map { members in
             let visited = Gauge()
-            try GroupScans.visited.withValue(visited) { try life(members) }
+            try GroupScans.visited.withValue(visited) { try incarnation(members) }
             return visited.current
         }
         #expect(visits[0] > 0 && visits[1] <= 12 * visits[0], "\(visits)")
@@ -20,7 +20,7 @@ import Testing
         try expectLinearWork { count in
             let coordinator = Coordinator()
             let members = try coordinator.formGroup(
-                (0..<count).map { Joiner(instance: areStatic ? "i\($0)" : nil) }
+                (0..<count).map { JoiningMember(instance: areStatic ? "i\($0)" : nil) }
             )
             for member in members {
                 coordinator.sync(member.id, generation: member.generation)
@@ -68,12 +68,12 @@ import Testing
 
     @Test func `members keep their order when most of them leave`() throws {
         let coordinator = Coordinator()
-        var ids = try coordinator.formGroup(Array(repeating: Joiner(), count: 9)).map(\.id)
+        var ids = try coordinator.formGroup(Array(repeating: JoiningMember(), count: 9)).map(\.id)
         for place in [0, 3, 0, 5, 2, 0, 1] {
             coordinator.leave(ids.remove(at: place))
             #expect(coordinator.memberIDs() == ids)
         }
-        let joins = ids.map { coordinator.join(Joiner(id: $0)) }
+        let joins = ids.map { coordinator.join(JoiningMember(id: $0)) }
         #expect(try coordinator.joined(joins[1]).leader == ids[0])
     }
 

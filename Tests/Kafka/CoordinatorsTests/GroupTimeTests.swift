@@ -7,7 +7,7 @@ import Testing
 @Suite struct GroupTimeTests {
     @Test func `a member without a sign of life for a session is out`() throws {
         let coordinator = Coordinator()
-        let members = try coordinator.formGroup([Joiner(), Joiner()])
+        let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         coordinator.wait(9_000)
         #expect(coordinator.heartbeat(members[0].id, generation: 2) == ErrorCode.none)
         coordinator.wait(900)
@@ -20,7 +20,7 @@ import Testing
 
     @Test func `a commit is a sign of life`() throws {
         let coordinator = Coordinator()
-        let member = try coordinator.formGroup([Joiner()])[0]
+        let member = try coordinator.formGroup([JoiningMember()])[0]
         for offset in 0..<5 {
             coordinator.wait(8_000)
             coordinator.askToCommit([("t", 0, Int64(offset))], member: member.id, generation: 1)
@@ -32,9 +32,9 @@ import Testing
 
     @Test func `members that do not come back within the rebalance timeout are out`() throws {
         let coordinator = Coordinator()
-        let joiner = Joiner(session: 100_000, rebalance: 20_000)
-        let members = try coordinator.formGroup([joiner, joiner])
-        let third = coordinator.join(joiner)
+        let newMember = JoiningMember(session: 100_000, rebalance: 20_000)
+        let members = try coordinator.formGroup([newMember, newMember])
+        let third = coordinator.join(newMember)
         coordinator.wait(19_900)
         #expect(coordinator.isWaiting(third))
         coordinator.wait(200)
@@ -45,7 +45,7 @@ import Testing
 
     @Test func `a member whose client hangs up in its join has its session to come back`() throws {
         let coordinator = Coordinator()
-        let member = Joiner(session: 6_000, rebalance: 60_000)
+        let member = JoiningMember(session: 6_000, rebalance: 60_000)
         let members = try coordinator.formGroup([member, member])
         var back = member
         back.id = members[0].id
@@ -60,9 +60,9 @@ import Testing
 
     @Test func `a member that waits in its join is not put out`() throws {
         let coordinator = Coordinator()
-        let patient = Joiner(session: 6_000, rebalance: 60_000)
-        let members = try coordinator.formGroup([patient, patient])
-        var back = patient
+        let waiting = JoiningMember(session: 6_000, rebalance: 60_000)
+        let members = try coordinator.formGroup([waiting, waiting])
+        var back = waiting
         back.id = members[0].id
         let token = coordinator.join(back)
         for _ in 0..<10 {
@@ -76,10 +76,10 @@ import Testing
 
     @Test func `version 0 waits for a rebalance as long as for a session`() throws {
         let coordinator = Coordinator()
-        let joiner = Joiner(session: 10_000, rebalance: -1, version: 0)
-        let first = try coordinator.joined(coordinator.join(joiner)).memberId
+        let newMember = JoiningMember(session: 10_000, rebalance: -1, version: 0)
+        let first = try coordinator.joined(coordinator.join(newMember)).memberId
         try coordinator.syncAll([Member(id: first, generation: 1)])
-        let second = coordinator.join(joiner)
+        let second = coordinator.join(newMember)
         coordinator.wait(5_000)
         coordinator.heartbeat(first, generation: 1)
         coordinator.wait(5_100)
@@ -88,10 +88,10 @@ import Testing
 
     @Test func `members that never sync are out, those that did are told to rejoin`() throws {
         let coordinator = Coordinator()
-        let joiner = Joiner(session: 60_000, rebalance: 20_000)
-        let leader = try coordinator.joined(coordinator.join(joiner)).memberId
-        let token = coordinator.join(joiner)
-        coordinator.join(Joiner(id: leader, session: 60_000, rebalance: 20_000))
+        let newMember = JoiningMember(session: 60_000, rebalance: 20_000)
+        let leader = try coordinator.joined(coordinator.join(newMember)).memberId
+        let token = coordinator.join(newMember)
+        coordinator.join(JoiningMember(id: leader, session: 60_000, rebalance: 20_000))
         let follower = try coordinator.joined(token).memberId
         let sync = coordinator.sync(follower, generation: 2)
         coordinator.wait(20_100)
@@ -101,10 +101,10 @@ import Testing
 
     @Test func `a member told to rejoin has a whole session to do it`() throws {
         let coordinator = Coordinator()
-        let joiner = Joiner(session: 6_000, rebalance: 20_000)
-        let leader = try coordinator.joined(coordinator.join(joiner)).memberId
-        let token = coordinator.join(joiner)
-        coordinator.join(Joiner(id: leader, session: 6_000, rebalance: 20_000))
+        let newMember = JoiningMember(session: 6_000, rebalance: 20_000)
+        let leader = try coordinator.joined(coordinator.join(newMember)).memberId
+        let token = coordinator.join(newMember)
+        coordinator.join(JoiningMember(id: leader, session: 6_000, rebalance: 20_000))
         let follower = try coordinator.joined(token).memberId
         let sync = coordinator.sync(follower, generation: 2)
         // The leader is alive, but never assigns.
@@ -115,14 +115,14 @@ import Testing
         #expect(try coordinator.synced(sync).code == .rebalanceInProgress)
         coordinator.wait(5_000)
         #expect(coordinator.memberIDs().contains(follower))
-        let back = coordinator.join(Joiner(id: follower, session: 6_000, rebalance: 20_000))
+        let back = coordinator.join(JoiningMember(id: follower, session: 6_000, rebalance: 20_000))
         coordinator.wait(20_000)
         #expect(try coordinator.joined(back).code == ErrorCode.none)
     }
 
     @Test func `a new group waits a little for more members`() throws {
         let coordinator = Coordinator(delay: 3_000)
-        let first = coordinator.join(Joiner())
+        let first = coordinator.join(JoiningMember())
         coordinator.wait(2_900)
         #expect(coordinator.isWaiting(first))
         coordinator.wait(200)
@@ -131,12 +131,12 @@ import Testing
 
     @Test func `each newcomer prolongs the wait, up to the rebalance timeout`() throws {
         let coordinator = Coordinator(delay: 3_000)
-        let joiner = Joiner(session: 30_000, rebalance: 10_000)
-        var tokens = [coordinator.join(joiner)]
+        let newMember = JoiningMember(session: 30_000, rebalance: 10_000)
+        var tokens = [coordinator.join(newMember)]
         // One every two seconds: delays of 3, 3, 3, then the second that is left.
         for _ in 0..<4 {
             coordinator.wait(2_000)
-            tokens.append(coordinator.join(joiner))
+            tokens.append(coordinator.join(newMember))
         }
         coordinator.wait(1_900)
         #expect(tokens.allSatisfy { coordinator.isWaiting($0) })
@@ -147,7 +147,7 @@ import Testing
 
     @Test func `a new group whose members leave before it begins is empty again`() throws {
         let coordinator = Coordinator(delay: 3_000)
-        let first = coordinator.join(Joiner())
+        let first = coordinator.join(JoiningMember())
         let id = try #require(coordinator.memberIDs().first)
         coordinator.wait(1_000)
         coordinator.leave(id)
@@ -160,11 +160,11 @@ import Testing
 
     @Test func `a group that is no longer empty does not wait for newcomers`() throws {
         let coordinator = Coordinator(delay: 3_000)
-        let first = coordinator.join(Joiner())
+        let first = coordinator.join(JoiningMember())
         coordinator.wait(3_100)
         let id = try coordinator.joined(first).memberId
-        let second = coordinator.join(Joiner())
-        coordinator.join(Joiner(id: id))
+        let second = coordinator.join(JoiningMember())
+        coordinator.join(JoiningMember(id: id))
         #expect(try coordinator.joined(second).generationId == 2)
     }
 
@@ -173,7 +173,7 @@ import Testing
         #expect(coordinator.shard.nextDeadline == .max)
         coordinator.askToCommit([("t", 0, 1)])
         #expect(coordinator.shard.nextDeadline == .max)
-        let member = try coordinator.formGroup([Joiner()])[0]
+        let member = try coordinator.formGroup([JoiningMember()])[0]
         #expect(coordinator.shard.nextDeadline <= coordinator.now + 10_000)
         coordinator.leave(member.id)
         // A deadline that was put off or is gone is found so when it comes.
@@ -183,7 +183,7 @@ import Testing
 
     @Test func `a group is looked at when its first deadline comes, not before`() throws {
         let coordinator = Coordinator()
-        let member = try coordinator.formGroup([Joiner()])[0]
+        let member = try coordinator.formGroup([JoiningMember()])[0]
         let first = coordinator.shard.nextDeadline
         #expect(first == coordinator.now + 10_000)
         coordinator.wait(9_000)

@@ -37,7 +37,7 @@ import Testing
 
     @Test func `a member that says too much of itself is refused`() throws {
         let coordinator = Coordinator()
-        var talkative = Joiner()
+        var talkative = JoiningMember()
         talkative.protocols = (0...100).map { ("p\($0)", "") }
         #expect(try coordinator.joined(coordinator.join(talkative)).code == .invalidRequest)
         talkative.protocols = [("range", String(repeating: "m", count: 1 << 20 + 1))]
@@ -50,9 +50,9 @@ import Testing
     @Test func `nobody may join while members take too much memory`() throws {
         let coordinator = Coordinator { $0.memberBytes = 51_000 }
         func join(_ group: String) throws -> JoinGroupResponse {
-            var joiner = Joiner(group: group)
-            joiner.protocols = [("range", String(repeating: "m", count: 10_000))]
-            return try coordinator.joined(coordinator.join(joiner))
+            var newMember = JoiningMember(group: group)
+            newMember.protocols = [("range", String(repeating: "m", count: 10_000))]
+            return try coordinator.joined(coordinator.join(newMember))
         }
         let ids = try (0..<5).map { number in
             let response = try join("g\(number)")
@@ -69,14 +69,16 @@ import Testing
         let coordinator = Coordinator { $0.memberBytes = 50_000 }
         let instance = String(repeating: "i", count: 20_000)
         let codes = try ["a", "b", "c"].map { group in
-            try coordinator.joined(coordinator.join(Joiner(group: group, instance: instance))).code
+            try coordinator.joined(
+                coordinator.join(JoiningMember(group: group, instance: instance))
+            ).code
         }
         #expect(codes == [ErrorCode.none, ErrorCode.none, .coordinatorNotAvailable])
     }
 
     @Test func `a leader assigns no more than there is memory for`() throws {
         let coordinator = Coordinator { $0.memberBytes = 10_000 }
-        let joined = try coordinator.joined(coordinator.join(Joiner()))
+        let joined = try coordinator.joined(coordinator.join(JoiningMember()))
         func sync(_ assignment: String?) throws -> ErrorCode? {
             let token = coordinator.sync(
                 joined.memberId,

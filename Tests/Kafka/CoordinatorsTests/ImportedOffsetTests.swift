@@ -37,7 +37,7 @@ import Testing
 
     @Test func `scenario 70: a group that has moved is left alone, also after a restart`() throws {
         offer(5)
-        let member = try #require(coordinator.formGroup([Joiner()]).first)
+        let member = try #require(coordinator.formGroup([JoiningMember()]).first)
         coordinator.askToCommit([("t", 0, 8)], member: member.id, generation: member.generation)
         offer(20, wasPrimary: true)
         #expect(coordinator.leave(member.id) == ErrorCode.none)
@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test func `the groups of an old primary follow once they have no members`() throws {
-        let member = try #require(coordinator.formGroup([Joiner()]).first)
+        let member = try #require(coordinator.formGroup([JoiningMember()]).first)
         coordinator.askToCommit([("t", 0, 8)], member: member.id, generation: member.generation)
         #expect(coordinator.leave(member.id) == ErrorCode.none)
         offer(20, wasPrimary: true)

@@ -8,17 +8,17 @@ import Testing
     private let coordinator = Coordinator()
 
     @Test func `whoever waits is told once to look for the coordinator again`() throws {
-        let first = try coordinator.joined(coordinator.join(Joiner())).memberId
-        let other = coordinator.join(Joiner())
-        coordinator.join(Joiner(id: first))
+        let first = try coordinator.joined(coordinator.join(JoiningMember())).memberId
+        let other = coordinator.join(JoiningMember())
+        coordinator.join(JoiningMember(id: first))
         let follower = try coordinator.joined(other).memberId
         coordinator.commitsAtOnce = false
         let syncs = [
             coordinator.sync(follower, generation: 2),
             coordinator.sync(first, generation: 2, assigning: [first: "A"]),
         ]
-        let join = coordinator.join(Joiner(group: "h"))
-        let rejoin = coordinator.join(Joiner(group: "h"))
+        let join = coordinator.join(JoiningMember(group: "h"))
+        let rejoin = coordinator.join(JoiningMember(group: "h"))
         let commit = coordinator.askToCommit([("t", 0, 5)], group: "i")
         coordinator.loseLead()
         for sync in syncs { #expect(try coordinator.synced(sync).code == .notCoordinator) }
@@ -30,10 +30,10 @@ import Testing
     }
 
     @Test func `a coordinator that leads again knows what was committed`() throws {
-        let member = try coordinator.formGroup([Joiner()])[0]
+        let member = try coordinator.formGroup([JoiningMember()])[0]
         coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
         coordinator.askToCommit([("t", 0, 6)], group: "simple")
-        coordinator.join(Joiner(group: "never written"))
+        coordinator.join(JoiningMember(group: "never written"))
         coordinator.loseLead()
         coordinator.pass(100_000)
         coordinator.lead()
@@ -45,21 +45,21 @@ import Testing
     }
 
     @Test func `what was under way when the lead was lost is forgotten`() throws {
-        let members = try coordinator.formGroup([Joiner(), Joiner()])
-        coordinator.join(Joiner(id: members[0].id, protocols: [("range", "new")]))
-        coordinator.join(Joiner(version: 9))
+        let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
+        coordinator.join(JoiningMember(id: members[0].id, protocols: [("range", "new")]))
+        coordinator.join(JoiningMember(version: 9))
         coordinator.loseLead()
         coordinator.lead()
         #expect(coordinator.state() == "Stable")
         #expect(coordinator.memberIDs() == members.map(\.id))
-        coordinator.join(Joiner(id: members[0].id))
-        let second = coordinator.join(Joiner(id: members[1].id))
+        coordinator.join(JoiningMember(id: members[0].id))
+        let second = coordinator.join(JoiningMember(id: members[1].id))
         #expect(try coordinator.joined(second).generationId == 3)
     }
 
     @Test func `a follower keeps up with what another coordinator writes`() throws {
         let other = Coordinator()
-        let member = try other.formGroup([Joiner()])[0]
+        let member = try other.formGroup([JoiningMember()])[0]
         other.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
         coordinator.loseLead()
         coordinator.follow(other.log)
@@ -69,7 +69,7 @@ import Testing
     }
 
     @Test func `members have a whole session to find the new coordinator`() throws {
-        let members = try coordinator.formGroup([Joiner(), Joiner()])
+        let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         coordinator.restart()
         // The records were read long before this node came to lead.
         coordinator.pass(1_000_000)

@@ -44,17 +44,19 @@ import Testing
         small.lead()
         #expect(share.isFull && share.bytes == loaded && small.shard.list().count == 50)
         #expect(try commit(small, "g49") == success)
-        #expect(try small.formGroup([Joiner(group: "g49")]).count == 1)
+        #expect(try small.formGroup([JoiningMember(group: "g49")]).count == 1)
     }
 
     @Test func `members of both protocols fill one share, in which a group still rebalances`()
         throws
     {
         let coordinator = Coordinator.withTopic { $0.memberShare = share }
-        let member = try coordinator.formGroup([Joiner(group: "c")])[0]
+        let member = try coordinator.formGroup([JoiningMember(group: "c")])[0]
         let codes = try (0..<30).map { try coordinator.ask(.join("m\($0)")).code }
         #expect(codes[10] == success && codes[29] == .coordinatorNotAvailable)
-        let again = try coordinator.joined(coordinator.join(Joiner(group: "c", id: member.id)))
+        let again = try coordinator.joined(
+            coordinator.join(JoiningMember(group: "c", id: member.id))
+        )
         try coordinator.syncAll([Member(id: member.id, generation: again.generationId)], group: "c")
         coordinator.wait(60_000)
         #expect(share.bytes == 0)

@@ -77,18 +77,18 @@ import Testing
     ])
     func `a commit that cannot be written says so, and leaves no group behind`(
         _ cause: ErrorCode,
-        _ told: ErrorCode
+        _ reported: ErrorCode
     ) throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.askToCommit([("t", 0, 5)])
         coordinator.fail(cause)
-        #expect(try coordinator.commitCodes(token) == [told])
+        #expect(try coordinator.commitCodes(token) == [reported])
         #expect(coordinator.offset("t") == nil)
         #expect(coordinator.shard.list().isEmpty)
     }
 
     @Test func `members commit in their generation only`() throws {
-        let member = try coordinator.formGroup([Joiner()])[0]
+        let member = try coordinator.formGroup([JoiningMember()])[0]
         func codes(_ id: String, _ generation: Int32) throws -> [ErrorCode?] {
             try coordinator.commitCodes(
                 coordinator.askToCommit([("t", 0, 5)], member: id, generation: generation)
@@ -105,11 +105,11 @@ import Testing
     @Test func `members still commit while the others rejoin, but not before they have synced`()
         throws
     {
-        let member = try coordinator.formGroup([Joiner()])[0]
-        let second = coordinator.join(Joiner())
+        let member = try coordinator.formGroup([JoiningMember()])[0]
+        let second = coordinator.join(JoiningMember())
         let during = coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
         #expect(try coordinator.commitCodes(during) == [ErrorCode.none])
-        coordinator.join(Joiner(id: member.id))
+        coordinator.join(JoiningMember(id: member.id))
         #expect(try coordinator.joined(second).generationId == 2)
         let before = coordinator.askToCommit([("t", 0, 6)], member: member.id, generation: 2)
         #expect(try coordinator.commitCodes(before) == [.rebalanceInProgress])
@@ -176,9 +176,9 @@ import Testing
 
     @Test func `offsets of a group without members are deleted`() throws {
         coordinator.askToCommit([("t", 0, 5), ("u", 0, 6)])
-        let answer = try deleteOffsets(["t", "x"])
-        #expect(answer.code == ErrorCode.none)
-        #expect(answer.partitions == [ErrorCode.none, ErrorCode.none])
+        let response = try deleteOffsets(["t", "x"])
+        #expect(response.code == ErrorCode.none)
+        #expect(response.partitions == [ErrorCode.none, ErrorCode.none])
         #expect(coordinator.offset("t") == nil && coordinator.offset("u") == 6)
         #expect(coordinator.replayed().committedOffsets(group: "g").map(\.topic) == ["u"])
         #expect(try deleteOffsets(["t"], group: "h").code == .groupIdNotFound)
@@ -186,22 +186,24 @@ import Testing
 
     @Test func `offsets of a topic members subscribe to stay`() throws {
         coordinator.askToCommit([("t", 0, 5), ("u", 0, 6)])
-        _ = try coordinator.formGroup([Joiner(protocols: [("range", try subscription(["t"]))])])
-        let answer = try deleteOffsets(["t", "u"])
-        #expect(answer.partitions == [.groupSubscribedToTopic, ErrorCode.none])
+        _ = try coordinator.formGroup([
+            JoiningMember(protocols: [("range", try subscription(["t"]))])
+        ])
+        let response = try deleteOffsets(["t", "u"])
+        #expect(response.partitions == [.groupSubscribedToTopic, ErrorCode.none])
         #expect(coordinator.offset("t") == 5 && coordinator.offset("u") == nil)
     }
 
     @Test func `a group whose subscriptions cannot be read keeps its offsets`() throws {
         coordinator.askToCommit([("t", 0, 5)])
-        _ = try coordinator.formGroup([Joiner(type: "connect")])
+        _ = try coordinator.formGroup([JoiningMember(type: "connect")])
         #expect(try deleteOffsets(["t"]).code == .nonEmptyGroup)
         #expect(coordinator.offset("t") == 5)
     }
 
     @Test func `consumers whose subscriptions cannot be read may read any topic`() throws {
         coordinator.askToCommit([("t", 0, 5)])
-        _ = try coordinator.formGroup([Joiner()])
+        _ = try coordinator.formGroup([JoiningMember()])
         #expect(try deleteOffsets(["t"]).partitions == [.groupSubscribedToTopic])
         #expect(coordinator.offset("t") == 5)
     }
@@ -250,7 +252,7 @@ import Testing
     }
 
     @Test func `offsets of a group live for the retention after its last member left`() throws {
-        let member = try coordinator.formGroup([Joiner(session: 1_000_000)])[0]
+        let member = try coordinator.formGroup([JoiningMember(session: 1_000_000)])[0]
         coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
         coordinator.pass(30 * Self.day)
         expire()

@@ -10,22 +10,22 @@ import Testing
         throws
     {
         let coordinator = Coordinator()
-        let first = try coordinator.formGroup([Joiner()])[0]
+        let first = try coordinator.formGroup([JoiningMember()])[0]
         func assignments() -> [ByteSlice] {
             coordinator.shard.describe("g").members.map(\.memberAssignment)
         }
-        coordinator.join(Joiner())
+        coordinator.join(JoiningMember())
         #expect(coordinator.state() == "PreparingRebalance")
         #expect(assignments() == [ByteSlice("of " + first.id), ByteSlice()])
-        coordinator.join(Joiner(id: first.id))
+        coordinator.join(JoiningMember(id: first.id))
         #expect(coordinator.state() == "CompletingRebalance")
-        coordinator.join(Joiner())
+        coordinator.join(JoiningMember())
         #expect(assignments().map(\.count) == [0, 0, 0])
     }
 
     @Test func `no protocol name is inconsistent before one is chosen`() throws {
         let coordinator = Coordinator(delay: 3_000)
-        coordinator.join(Joiner())
+        coordinator.join(JoiningMember())
         let token = coordinator.sync(coordinator.memberIDs()[0], generation: 0, protocol: "range")
         #expect(try coordinator.synced(token).code == .rebalanceInProgress)
     }
@@ -33,10 +33,12 @@ import Testing
     @Test func `a full group takes back the member id it gave out`() throws {
         let coordinator = Coordinator { $0.maxGroupSize = 1 }
         let ids = try (0..<2).map { _ in
-            try coordinator.joined(coordinator.join(Joiner(version: 5))).memberId
+            try coordinator.joined(coordinator.join(JoiningMember(version: 5))).memberId
         }
-        coordinator.join(Joiner(id: ids[0], version: 5))
-        let refused = try coordinator.joined(coordinator.join(Joiner(id: ids[1], version: 5)))
+        coordinator.join(JoiningMember(id: ids[0], version: 5))
+        let refused = try coordinator.joined(
+            coordinator.join(JoiningMember(id: ids[1], version: 5))
+        )
         #expect(refused.code == .groupMaxSizeReached && refused.memberId.isEmpty)
     }
 }

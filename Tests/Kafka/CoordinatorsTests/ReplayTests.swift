@@ -5,7 +5,7 @@ import KafkaProtocol
 import Testing
 
 /// Members, offsets, failures and changes of the lead in random order.
-private final class RandomLife {
+private final class RandomRun {
     private struct Known {
         let id: String
         let group: String
@@ -19,11 +19,11 @@ private final class RandomLife {
     private let writesFail: Bool
     private var random: DrawnNumbers
     private var members: [Known] = []
-    private var joins: [(token: ReplyToken, joiner: Joiner)] = []
+    private var joins: [(token: ReplyToken, newMember: JoiningMember)] = []
     private var syncs: [(token: ReplyToken, generation: Int32)] = []
     /// What every member of a generation is told must agree.
-    private var told: [String: (leader: String, protocolName: String?)] = [:]
-    private var answered = 0
+    private var reported: [String: (leader: String, protocolName: String?)] = [:]
+    private var responded = 0
     private(set) var synced = 0
 
     init(seed: UInt64) {
@@ -57,7 +57,7 @@ private final class RandomLife {
             coordinator.commit()
             try expectReplayEqualsLive()
         }
-        try readAnswers()
+        try readResponses()
     }
 
     private func group() -> String { ["a", "b", "c"][random.below(3)] }
@@ -65,16 +65,16 @@ private final class RandomLife {
     private func pick() -> Known? { members.isEmpty ? nil : members[random.below(members.count)] }
 
     private func join() {
-        var joiner = Joiner(group: group(), session: 6_000, rebalance: 8_000)
-        joiner.version = [3, 9][random.below(2)]
-        if random.below(2) == 0 { joiner.protocols.append(("sticky", "s")) }
-        if random.below(3) == 0 { joiner.instance = "i\(random.below(3))" }
+        var newMember = JoiningMember(group: group(), session: 6_000, rebalance: 8_000)
+        newMember.version = [3, 9][random.below(2)]
+        if random.below(2) == 0 { newMember.protocols.append(("sticky", "s")) }
+        if random.below(3) == 0 { newMember.instance = "i\(random.below(3))" }
         if random.below(3) > 0, let known = pick() {
-            joiner.group = known.group
-            joiner.id = known.id
-            joiner.instance = known.instance
+            newMember.group = known.group
+            newMember.id = known.id
+            newMember.instance = known.instance
         }
-        joins.append((coordinator.join(joiner), joiner))
+        joins.append((coordinator.join(newMember), newMember))
     }
 
     /// The members of a group do what they should.
@@ -82,13 +82,13 @@ private final class RandomLife {
         let group = group()
         let ids = coordinator.memberIDs(group)
         for member in members where member.group == group && ids.contains(member.id) {
-            var joiner = Joiner(group: group, id: member.id, instance: member.instance)
-            joiner.session = 6_000
-            joiner.rebalance = 8_000
-            joins.append((coordinator.join(joiner), joiner))
+            var newMember = JoiningMember(group: group, id: member.id, instance: member.instance)
+            newMember.session = 6_000
+            newMember.rebalance = 8_000
+            joins.append((coordinator.join(newMember), newMember))
         }
         coordinator.wait(1_000)
-        try readAnswers()
+        try readResponses()
         for member in members where member.group == group { sync(member) }
     }
 
@@ -132,23 +132,23 @@ private final class RandomLife {
         }
     }
 
-    private func readAnswers() throws {
-        for (token, joiner) in joins where !coordinator.isWaiting(token) {
+    private func readResponses() throws {
+        for (token, newMember) in joins where !coordinator.isWaiting(token) {
             let response = try coordinator.joined(token)
             if response.code == .memberIdRequired || response.code == ErrorCode.none {
-                members.removeAll { $0.id == response.memberId && $0.group == joiner.group }
+                members.removeAll { $0.id == response.memberId && $0.group == newMember.group }
                 members.append(
                     Known(
                         id: response.memberId,
-                        group: joiner.group,
-                        instance: joiner.instance,
+                        group: newMember.group,
+                        instance: newMember.instance,
                         generation: response.generationId,
                         leads: response.leader == response.memberId
                     )
                 )
                 if members.count > 30 { members.removeFirst() }
             }
-            if response.code == ErrorCode.none { expectAgreement(response, joiner.group) }
+            if response.code == ErrorCode.none { expectAgreement(response, newMember.group) }
         }
         joins.removeAll { !coordinator.isWaiting($0.token) }
         for (token, generation) in syncs where !coordinator.isWaiting(token) {
@@ -164,10 +164,10 @@ private final class RandomLife {
     private func expectAgreement(_ response: JoinGroupResponse, _ group: String) {
         // Generations count anew once a group is deleted; the protocol then may differ.
         let key = "\(group)/\(response.generationId)/\(response.leader)"
-        if let earlier = told[key], earlier.leader == response.leader {
+        if let earlier = reported[key], earlier.leader == response.leader {
             #expect(earlier.protocolName == response.protocolName)
         }
-        told[key] = (response.leader, response.protocolName)
+        reported[key] = (response.leader, response.protocolName)
     }
 
     func expectReplayEqualsLive() throws {
@@ -210,7 +210,7 @@ private final class RandomLife {
             coordinator.wait(10_000)
         }
         coordinator.commit()
-        try readAnswers()
+        try readResponses()
         #expect(joins.isEmpty && syncs.isEmpty)
         #expect(coordinator.shard.nextDeadline == .max)
         for group in coordinator.shard.list() { #expect(group.state == .empty) }
@@ -236,17 +236,19 @@ struct DrawnNumbers {
     func `replay of the log makes the group that wrote it`(_ chapter: Int) throws {
         var synced = 0
         for seed in 0..<5 {
-            let life = RandomLife(seed: UInt64(chapter * 5 + seed))
-            for _ in 0..<400 { try life.step() }
-            try life.end()
-            synced += life.synced
+            let incarnation = RandomRun(seed: UInt64(chapter * 5 + seed))
+            for _ in 0..<400 { try incarnation.step() }
+            try incarnation.end()
+            synced += incarnation.synced
         }
         #expect(synced > 10, "the lives are too dull to prove anything")
     }
 
     @Test func `a restart forgets nothing of a stable group`() throws {
         let coordinator = Coordinator()
-        let members = try coordinator.formGroup([Joiner(instance: "a"), Joiner(client: "x")])
+        let members = try coordinator.formGroup([
+            JoiningMember(instance: "a"), JoiningMember(client: "x"),
+        ])
         coordinator.askToCommit([("t", 0, 5)], member: members[1].id, generation: 2)
         let before = coordinator.shard.describe("g")
         coordinator.restart()
@@ -254,7 +256,9 @@ struct DrawnNumbers {
         #expect(coordinator.shard.describe("g") == before)
         #expect(coordinator.offset("t") == 5)
         #expect(coordinator.heartbeat(members[1].id, generation: 2) == ErrorCode.none)
-        let back = try coordinator.joined(coordinator.join(Joiner(instance: "a", version: 9)))
+        let back = try coordinator.joined(
+            coordinator.join(JoiningMember(instance: "a", version: 9))
+        )
         #expect(back.generationId == 2 && back.skipAssignment)
     }
 }

@@ -14,14 +14,14 @@ import Testing
     @Test func `a partition is assigned only once its leader has started it`() throws {
         let joined = try coordinator.shareHeartbeat("a")
         #expect(joined.epoch > 0 && joined.assignment == [:] && joined.interval == 100)
-        let intents = coordinator.answerShareCalls {
+        let intents = coordinator.respondToShareCalls {
             $0.partition == 1 ? .none : .notLeaderOrFollower
         }
         #expect(intents.map(\.start) == [.latest, .latest])
         let half = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         #expect(half.assignment == ["t": [1]] && half.epoch > joined.epoch)
         coordinator.wait(100)
-        #expect(coordinator.answerShareCalls() == [intents[0]])
+        #expect(coordinator.respondToShareCalls() == [intents[0]])
         let whole = try coordinator.shareHeartbeat("a", epoch: half.epoch)
         #expect(whole.assignment == ["t": [0, 1]] && whole.interval == 5_000)
         let written = coordinator.log.count
@@ -54,11 +54,11 @@ import Testing
     // Scenario 28: KAFKA-20742.
     @Test func `partitions that are added to a subscribed topic start at their beginning`() throws {
         let joined = try coordinator.shareHeartbeat("a")
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         coordinator.grow("t", to: 3)
         coordinator.grow("u", to: 1)
         try coordinator.shareHeartbeat("a", epoch: joined.epoch, topics: ["t", "u"])
-        let intents = coordinator.answerShareCalls()
+        let intents = coordinator.respondToShareCalls()
         #expect(
             intents.map(\.partition) == [2, 0] && intents.map(\.start) == [.earliest, .latest]
         )
@@ -69,9 +69,9 @@ import Testing
             .entityConfig(.group("g"), key: "share.auto.offset.reset", value: "by_duration:PT1M")
         )
         _ = coordinator.resetShares([0: 7])
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         try coordinator.shareHeartbeat("a")
-        #expect(coordinator.answerShareCalls().map(\.start) == [.duration(milliseconds: 60_000)])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [.duration(milliseconds: 60_000)])
     }
 
     // Scenario 33: KAFKA-20183.
@@ -113,7 +113,7 @@ import Testing
         try coordinator.shareHeartbeat("a")
         let first = coordinator.shareCalls.flatMap(\.intents)
         coordinator.failOver(to: 2)
-        #expect(coordinator.answerShareCalls() == first)
+        #expect(coordinator.respondToShareCalls() == first)
         let b = try coordinator.shareHeartbeat("b")
         let a = try coordinator.shareHeartbeat("a")
         coordinator.failOver(to: 3)
@@ -123,7 +123,7 @@ import Testing
 
     @Test func `a lost response is repeated, and other epochs are fenced`() throws {
         let joined = try coordinator.shareHeartbeat("a")
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         let lost = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         let again = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
         #expect(again.epoch == lost.epoch && again.assignment == ["t": [0, 1]])
@@ -167,12 +167,12 @@ import Testing
             try coordinator.shareHeartbeat("a", topics: ["wide"]).code == .coordinatorNotAvailable
         )
         try coordinator.shareHeartbeat("a")
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         try coordinator.shareHeartbeat("a")
         #expect(groups.bytes > 0 && members.bytes > 0)
         try coordinator.shareHeartbeat("a", epoch: -1)
         coordinator.perform { $0.delete("g", token: $1, now: coordinator.now) }
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         #expect(groups.bytes == 0 && members.bytes == 0 && coordinator.shard.recordCount == 0)
     }
 
@@ -192,14 +192,17 @@ import Testing
         let joining = coordinator.perform { $0.join(join, client, token: $1, now: coordinator.now) }
         #expect(try coordinator.joined(joining).code == .inconsistentGroupProtocol)
 
-        var beat = ConsumerGroupHeartbeatRequest()
-        (beat.groupId, beat.memberId, beat.rebalanceTimeoutMs) = ("g", "c", 10_000)
-        (beat.subscribedTopicNames, beat.topicPartitions) = (["t"], [])
-        let beating = coordinator.perform {
-            $0.consumerHeartbeat(beat, client, token: $1, now: coordinator.now)
+        var heartbeat = ConsumerGroupHeartbeatRequest()
+        (heartbeat.groupId, heartbeat.memberId, heartbeat.rebalanceTimeoutMs) = ("g", "c", 10_000)
+        (heartbeat.subscribedTopicNames, heartbeat.topicPartitions) = (["t"], [])
+        let sendingHeartbeats = coordinator.perform {
+            $0.consumerHeartbeat(heartbeat, client, token: $1, now: coordinator.now)
         }
         guard
-            case .consumerHeartbeat(let refused) = try coordinator.reply(beating, #_sourceLocation)
+            case .consumerHeartbeat(let refused) = try coordinator.reply(
+                sendingHeartbeats,
+                #_sourceLocation
+            )
         else { throw Coordinator.WrongReply() }
         #expect(refused.errorCode == ErrorCode.groupIdNotFound.rawValue)
 
@@ -227,7 +230,7 @@ import Testing
 
     @Test func `a snapshot says all that the log does`() throws {
         try coordinator.shareHeartbeat("a")
-        coordinator.answerShareCalls { $0.partition == 0 ? .none : .requestTimedOut }
+        coordinator.respondToShareCalls { $0.partition == 0 ? .none : .requestTimedOut }
         try coordinator.shareHeartbeat("a")
         let records = coordinator.shard.records(of: "g")
         let other = Coordinator.forShares()
@@ -237,6 +240,8 @@ import Testing
                 && other.shard.records(of: "g") == records
         )
         other.lead()
-        #expect(other.startedShares() == [[0]] && other.answerShareCalls().map(\.partition) == [1])
+        #expect(
+            other.startedShares() == [[0]] && other.respondToShareCalls().map(\.partition) == [1]
+        )
     }
 }

@@ -30,7 +30,7 @@ import Testing
         for start: Int64 in [9, 4] {
             let token = try importStart(start, inEpoch: epoch)
             #expect(coordinator.shard.shares.use(of: "g")?.isChanging == true)
-            let intents = coordinator.answerShareCalls()
+            let intents = coordinator.respondToShareCalls()
             #expect(intents.map(\.start) == [.offset(start)])
             #expect(intents.map(\.progress) == [ByteSlice([1, 2])])
             #expect(try coordinator.shareCodes(token).allSatisfy { $0 == ErrorCode.none })
@@ -41,16 +41,16 @@ import Testing
     @Test func `an import does not land after a worker has come and gone`() throws {
         let seen = epoch
         try coordinator.shareHeartbeat("worker")
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         #expect(try coordinator.shareCodes(importStart(9, inEpoch: epoch)) == [.nonEmptyGroup])
         try coordinator.shareHeartbeat("worker", epoch: -1)
         #expect(try coordinator.shareCodes(importStart(9, inEpoch: seen)) == [.fencedStateEpoch])
-        #expect(coordinator.answerShareCalls().isEmpty)
+        #expect(coordinator.respondToShareCalls().isEmpty)
     }
 
     @Test func `workers of another topic do not hold an import back`() throws {
         try coordinator.shareHeartbeat("worker", topics: ["promoted"])
         _ = try importStart(9, inEpoch: epoch)
-        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(9)])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(9)])
     }
 }

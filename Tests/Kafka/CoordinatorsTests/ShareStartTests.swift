@@ -14,7 +14,7 @@ import Testing
 
     /// Confirms the intents in flight.
     private func starts() -> [Int32: ShareStart?] {
-        Dictionary(coordinator.answerShareCalls().map { ($0.partition, $0.start) }) { $1 }
+        Dictionary(coordinator.respondToShareCalls().map { ($0.partition, $0.start) }) { $1 }
     }
 
     @Test func `an idle group starts at the beginning of added partitions, and only once`() throws {
@@ -43,7 +43,7 @@ import Testing
         restored.follow(saved.records(in: restored.image))
         restored.grow("t", to: 2)
         restored.lead(epoch: 100_000)
-        let intents = restored.answerShareCalls() + restored.answerShareCalls()
+        let intents = restored.respondToShareCalls() + restored.respondToShareCalls()
         #expect(
             intents.map(\.partition) == [0, 1] && intents.map(\.start) == [.earliest, .earliest]
         )
@@ -82,10 +82,10 @@ import Testing
         noticeTopics()
         #expect(starts() == [2: .earliest])
         _ = coordinator.deleteShares(of: ["t"])
-        coordinator.answerShareCalls { $0.partition == 2 ? .none : .notLeaderOrFollower }
+        coordinator.respondToShareCalls { $0.partition == 2 ? .none : .notLeaderOrFollower }
         noticeTopics()
         coordinator.wait(1_000)
-        #expect(coordinator.answerShareCalls().map(\.start) == [nil, nil])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [nil, nil])
         #expect(coordinator.startedShares() == [] && coordinator.shareCalls.isEmpty)
     }
 

@@ -19,7 +19,7 @@ import Testing
         func reset() throws {
             let token = coordinator.resetShares([0: 5])
             #expect(coordinator.isWaiting(token))
-            let intents = coordinator.answerShareCalls()
+            let intents = coordinator.respondToShareCalls()
             #expect(intents.map(\.start) == [.offset(5)])
             #expect(try coordinator.shareCodes(token) == [ErrorCode.none])
             epochs.append(intents[0].stateEpoch)
@@ -27,7 +27,7 @@ import Testing
         try reset()
         try reset()
         _ = deleteGroup()
-        epochs.append(coordinator.answerShareCalls()[0].stateEpoch)
+        epochs.append(coordinator.respondToShareCalls()[0].stateEpoch)
         try reset()
         // A coordinator whose log no longer has the group has only its term to go by.
         let next = Coordinator.forShares()
@@ -38,9 +38,9 @@ import Testing
 
     @Test func `the confirmation of an older reset does not count for a newer one`() throws {
         let (first, second) = (coordinator.resetShares([0: 5]), coordinator.resetShares([0: 9]))
-        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(5)])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(5)])
         #expect(coordinator.isWaiting(second) && coordinator.startedShares() == [])
-        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(9)])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(9)])
         #expect(
             try coordinator.shareCodes(first) + coordinator.shareCodes(second) == [
                 ErrorCode.none, ErrorCode.none,
@@ -57,11 +57,11 @@ import Testing
         let first = coordinator.resetShares([0: 100], ifUnchangedSince: seen)
         #expect(version(0) == nil)
         let second = coordinator.resetShares([0: 50], ifUnchangedSince: seen)
-        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(100)])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(100)])
         #expect(try coordinator.shareCodes(first) == [ErrorCode.none])
         #expect(try coordinator.shareCodes(second) == [.fencedStateEpoch])
         _ = coordinator.resetShares([1: 7], ifUnchangedSince: other)
-        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(7)])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [.offset(7)])
     }
 
     @Test func `a reset that no leader confirms times out, and still takes effect`() throws {
@@ -69,7 +69,7 @@ import Testing
         var attempts = 0
         while coordinator.isWaiting(token), attempts < 100 {
             attempts +=
-                coordinator.answerShareCalls { $0.partition == 0 ? .none : .notLeaderOrFollower }
+                coordinator.respondToShareCalls { $0.partition == 0 ? .none : .notLeaderOrFollower }
                 .count
             coordinator.wait(50)
         }
@@ -81,7 +81,7 @@ import Testing
             ]
         )
         coordinator.wait(1_000)
-        coordinator.answerShareCalls()
+        coordinator.respondToShareCalls()
         #expect(coordinator.startedShares() == [[0, 1]])
     }
 
@@ -102,11 +102,11 @@ import Testing
         let token = coordinator.deleteShares(of: ["t", "other"])
         let joined = try coordinator.shareHeartbeat("a")
         #expect(joined.assignment == [:])
-        let deletions = coordinator.answerShareCalls()
+        let deletions = coordinator.respondToShareCalls()
         #expect(deletions.map(\.start) == [nil, nil])
         #expect(try coordinator.shareCodes(token) == [ErrorCode.none, .unknownTopicOrPartition])
         try coordinator.shareHeartbeat("a", epoch: joined.epoch)
-        let starts = coordinator.answerShareCalls()
+        let starts = coordinator.respondToShareCalls()
         #expect(
             starts.map(\.start) == [.latest, .latest]
                 && starts[0].stateEpoch > deletions[0].stateEpoch
@@ -121,7 +121,7 @@ import Testing
         #expect(try coordinator.shareCodes(token) == [.notCoordinator])
         let again = deleteGroup()
         #expect(coordinator.isWaiting(again) && coordinator.shard.list().count == 1)
-        #expect(coordinator.answerShareCalls().map(\.start) == [nil, nil])
+        #expect(coordinator.respondToShareCalls().map(\.start) == [nil, nil])
         #expect(try coordinator.shareCodes(again) == [ErrorCode.none])
         #expect(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
     }
@@ -133,7 +133,7 @@ import Testing
         coordinator.deleteTopic("t")
         coordinator.take(coordinator.shard.topicDeleted("t", id: id, now: coordinator.now))
         #expect(!coordinator.isWaiting(token) && coordinator.shard.recordCount == 1)
-        coordinator.answerShareCalls { _ in .unknownTopicId }
+        coordinator.respondToShareCalls { _ in .unknownTopicId }
         coordinator.wait(2_000)
         #expect(coordinator.shareCalls.isEmpty)
     }
@@ -171,13 +171,13 @@ import Testing
 
     @Test func `a start that was unconfirmed at the cut skips no restored record`() throws {
         _ = coordinator.resetShares([0: -1, 1: 5])
-        let asked = coordinator.answerShareCalls { _ in .notLeaderOrFollower }
+        let asked = coordinator.respondToShareCalls { _ in .notLeaderOrFollower }
         #expect(asked.map(\.start) == [.latest, .offset(5)])
         let saved = try #require(coordinator.shard.offsetsSnapshot.shareGroups.first)
         let restored = Coordinator.forShares()
         restored.follow(saved.records(in: restored.image))
         restored.lead(epoch: 100_000)
-        let repeated = restored.answerShareCalls()
+        let repeated = restored.respondToShareCalls()
         #expect(repeated.map(\.start) == [.earliest, .offset(5)])
         // A partition that was captured after its start ignores the same epoch.
         #expect(repeated.map(\.stateEpoch) == asked.map(\.stateEpoch))
@@ -187,7 +187,7 @@ import Testing
         throws
     {
         try coordinator.shareHeartbeat("a")
-        let epoch = coordinator.answerShareCalls()[0].stateEpoch
+        let epoch = coordinator.respondToShareCalls()[0].stateEpoch
         let saved = try #require(coordinator.shard.offsetsSnapshot.shareGroups.first)
         let restored = Coordinator.forShares()
         restored.follow(
@@ -196,13 +196,13 @@ import Testing
             )
         )
         restored.lead(epoch: 100_000)
-        let checks = restored.answerShareCalls { $0.partition == 0 ? .none : .fencedStateEpoch }
+        let checks = restored.respondToShareCalls { $0.partition == 0 ? .none : .fencedStateEpoch }
         #expect(
             checks.map(\.stateEpoch) == [epoch, epoch]
                 && checks.map(\.start) == [.earliest, .earliest]
         )
         restored.wait(100)
-        #expect(restored.answerShareCalls().map { $0.stateEpoch >> 32 } == [100_000])
+        #expect(restored.respondToShareCalls().map { $0.stateEpoch >> 32 } == [100_000])
         #expect(
             restored.startedShares() == [[0, 1]] && restored.shard.list().map(\.members) == [0]
         )

@@ -9,11 +9,13 @@ import Testing
     private let coordinator = Coordinator()
 
     private func pair() throws -> [Member] {
-        try coordinator.formGroup([Joiner(instance: "a"), Joiner(instance: "b")])
+        try coordinator.formGroup([JoiningMember(instance: "a"), JoiningMember(instance: "b")])
     }
 
     @Test func `a static member needs no second request to get its id`() throws {
-        let response = try coordinator.joined(coordinator.join(Joiner(instance: "a", version: 9)))
+        let response = try coordinator.joined(
+            coordinator.join(JoiningMember(instance: "a", version: 9))
+        )
         #expect(response.code == ErrorCode.none)
         #expect(response.memberId.hasPrefix("a-"))
         #expect(response.members.map(\.groupInstanceId) == ["a"])
@@ -21,7 +23,7 @@ import Testing
 
     @Test func `a restarted member takes its place without a rebalance`() throws {
         let members = try pair()
-        let token = coordinator.join(Joiner(instance: "b", version: 9))
+        let token = coordinator.join(JoiningMember(instance: "b", version: 9))
         let back = try coordinator.joined(token)
         #expect(back.code == ErrorCode.none && back.generationId == 2)
         #expect(back.memberId != members[1].id)
@@ -34,11 +36,11 @@ import Testing
 
     @Test func `the member in whose place another came is fenced`() throws {
         let old = try pair()[1]
-        let new = try coordinator.joined(coordinator.join(Joiner(instance: "b"))).memberId
+        let new = try coordinator.joined(coordinator.join(JoiningMember(instance: "b"))).memberId
         #expect(coordinator.heartbeat(old.id, generation: 2, instance: "b") == .fencedInstanceId)
         let sync = coordinator.sync(old.id, generation: 2, instance: "b")
         #expect(try coordinator.synced(sync).code == .fencedInstanceId)
-        let join = coordinator.join(Joiner(id: old.id, instance: "b"))
+        let join = coordinator.join(JoiningMember(id: old.id, instance: "b"))
         #expect(try coordinator.joined(join).code == .fencedInstanceId)
         let commit = coordinator.askToCommit(
             [("t", 0, 1)],
@@ -54,17 +56,19 @@ import Testing
 
     @Test func `who restarted in a rebalance is known to the next coordinator`() throws {
         let members = try pair()
-        let token = coordinator.join(Joiner(instance: "b", protocols: [("range", "new")]))
-        coordinator.join(Joiner(id: members[0].id, instance: "a"))
+        let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
+        coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
         let back = try coordinator.joined(token)
         #expect(back.code == ErrorCode.none && back.generationId == 3)
         // Before anybody had an assignment.
         coordinator.loseLead()
         coordinator.lead()
-        let beat = coordinator.heartbeat(back.memberId, generation: 3, instance: "b")
-        #expect(beat == .illegalGeneration)
-        let join = coordinator.join(Joiner(id: back.memberId, instance: "b"))
-        coordinator.join(Joiner(id: members[0].id, instance: "a", protocols: [("range", "new")]))
+        let heartbeat = coordinator.heartbeat(back.memberId, generation: 3, instance: "b")
+        #expect(heartbeat == .illegalGeneration)
+        let join = coordinator.join(JoiningMember(id: back.memberId, instance: "b"))
+        coordinator.join(
+            JoiningMember(id: members[0].id, instance: "a", protocols: [("range", "new")])
+        )
         #expect(try coordinator.joined(join).code == ErrorCode.none)
     }
 
@@ -72,19 +76,19 @@ import Testing
     func `in a rebalance too the new id is told only once it is written`(fails: Bool) throws {
         let members = try pair()
         coordinator.commitsAtOnce = false
-        let token = coordinator.join(Joiner(instance: "b", protocols: [("range", "new")]))
-        coordinator.join(Joiner(id: members[0].id, instance: "a"))
+        let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
+        coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
         #expect(coordinator.isWaiting(token))
         if fails { coordinator.fail(.requestTimedOut) } else { coordinator.commit() }
-        let answer = try coordinator.joined(token)
-        #expect(answer.code == (fails ? .coordinatorNotAvailable : ErrorCode.none))
-        #expect(answer.memberId.isEmpty == fails)
+        let response = try coordinator.joined(token)
+        #expect(response.code == (fails ? .coordinatorNotAvailable : ErrorCode.none))
+        #expect(response.memberId.isEmpty == fails)
     }
 
     @Test func `the new id is told only once it is written`() throws {
         let old = try pair()[1]
         coordinator.commitsAtOnce = false
-        let token = coordinator.join(Joiner(instance: "b"))
+        let token = coordinator.join(JoiningMember(instance: "b"))
         #expect(coordinator.isWaiting(token))
         coordinator.commit()
         let new = try coordinator.joined(token).memberId
@@ -95,7 +99,7 @@ import Testing
     @Test func `a restart that cannot be written is refused`() throws {
         _ = try pair()
         coordinator.commitsAtOnce = false
-        let token = coordinator.join(Joiner(instance: "b"))
+        let token = coordinator.join(JoiningMember(instance: "b"))
         coordinator.fail(.notLeaderOrFollower)
         #expect(try coordinator.joined(token).code == .notCoordinator)
     }
@@ -104,44 +108,44 @@ import Testing
         throws
     {
         _ = try pair()
-        let new = try coordinator.joined(coordinator.join(Joiner(instance: "a", version: 9)))
+        let new = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 9)))
         #expect(new.skipAssignment && new.leader == new.memberId && new.members.count == 2)
-        let old = try coordinator.joined(coordinator.join(Joiner(instance: "a", version: 5)))
+        let old = try coordinator.joined(coordinator.join(JoiningMember(instance: "a", version: 5)))
         #expect(!old.skipAssignment && old.leader == new.memberId && old.members.isEmpty)
         #expect(coordinator.state() == "Stable")
     }
 
     @Test func `a restarted member that subscribes to something else starts a rebalance`() throws {
         let members = try pair()
-        let token = coordinator.join(Joiner(instance: "b", protocols: [("range", "new")]))
+        let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
         #expect(coordinator.isWaiting(token))
         #expect(coordinator.heartbeat(members[0].id, generation: 2) == .rebalanceInProgress)
-        coordinator.join(Joiner(id: members[0].id, instance: "a"))
+        coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
         #expect(try coordinator.joined(token).generationId == 3)
     }
 
     @Test func `an instance that joins twice at once fences its first join`() throws {
         let members = try pair()
-        coordinator.join(Joiner(id: members[0].id, instance: "a"))
-        let third = coordinator.join(Joiner(instance: "c"))
-        let again = coordinator.join(Joiner(instance: "c"))
+        coordinator.join(JoiningMember(id: members[0].id, instance: "a"))
+        let third = coordinator.join(JoiningMember(instance: "c"))
+        let again = coordinator.join(JoiningMember(instance: "c"))
         #expect(try coordinator.joined(third).code == .fencedInstanceId)
         #expect(coordinator.isWaiting(again))
-        coordinator.join(Joiner(id: members[1].id, instance: "b"))
+        coordinator.join(JoiningMember(id: members[1].id, instance: "b"))
         #expect(try coordinator.joined(again).code == ErrorCode.none)
         #expect(coordinator.memberIDs().count == 3)
     }
 
     @Test func `an instance that restarts while it waits for its part fences its sync`() throws {
-        let id = try coordinator.joined(coordinator.join(Joiner(instance: "a"))).memberId
-        let other = coordinator.join(Joiner(instance: "b"))
-        coordinator.join(Joiner(id: id, instance: "a"))
+        let id = try coordinator.joined(coordinator.join(JoiningMember(instance: "a"))).memberId
+        let other = coordinator.join(JoiningMember(instance: "b"))
+        coordinator.join(JoiningMember(id: id, instance: "a"))
         let waiting = coordinator.sync(
             try coordinator.joined(other).memberId,
             generation: 2,
             instance: "b"
         )
-        coordinator.join(Joiner(instance: "b"))
+        coordinator.join(JoiningMember(instance: "b"))
         #expect(try coordinator.synced(waiting).code == .fencedInstanceId)
         #expect(coordinator.state() == "PreparingRebalance")
     }
@@ -158,11 +162,16 @@ import Testing
         throws
     {
         let members = try coordinator.formGroup([
-            Joiner(instance: "a", session: 30_000, rebalance: 6_000),
-            Joiner(instance: "b", session: 30_000, rebalance: 6_000),
+            JoiningMember(instance: "a", session: 30_000, rebalance: 6_000),
+            JoiningMember(instance: "b", session: 30_000, rebalance: 6_000),
         ])
-        let joiner = Joiner(id: members[0].id, instance: "a", session: 30_000, rebalance: 6_000)
-        let token = coordinator.join(joiner)
+        let newMember = JoiningMember(
+            id: members[0].id,
+            instance: "a",
+            session: 30_000,
+            rebalance: 6_000
+        )
+        let token = coordinator.join(newMember)
         coordinator.wait(6_100)
         let response = try coordinator.joined(token)
         #expect(response.members.map(\.groupInstanceId) == ["a", "b"])
@@ -182,8 +191,8 @@ import Testing
 
     @Test func `a rebalance nobody comes to waits for the static members' sessions`() throws {
         let members = try coordinator.formGroup([
-            Joiner(instance: "a", session: 30_000, rebalance: 6_000),
-            Joiner(instance: "b", session: 30_000, rebalance: 6_000),
+            JoiningMember(instance: "a", session: 30_000, rebalance: 6_000),
+            JoiningMember(instance: "b", session: 30_000, rebalance: 6_000),
         ])
         coordinator.leave("", instance: "b")
         coordinator.wait(12_500)

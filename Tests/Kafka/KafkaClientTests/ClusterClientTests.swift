@@ -72,11 +72,11 @@ struct ClusterClientTests {
                 each: (0..<40).map { (ListGroupsRequest(), .broker($0 == 5 ? 1 : 2)) }
             )
         }
-        let silent = ClientError.timedOut(
+        let unresponsive = ClientError.timedOut(
             SocketAddress(host: "n1", port: 9092),
             request: .listGroups
         )
-        #expect(results == (0..<40).map { $0 == 5 ? .failure(silent) : .success(.init()) })
+        #expect(results == (0..<40).map { $0 == 5 ? .failure(unresponsive) : .success(.init()) })
     }
 
     @Test func `other protocols, a cut response and a huge one are named`() {

@@ -60,26 +60,26 @@ import Testing
     @Test func `what a version cannot carry is refused in a request`() {
         var request = OffsetCommitRequest()
         request.groupInstanceId = "i"
-        let problem = EncodingProblem.fieldNotInVersion(
+        let failure = EncodingError.fieldNotInVersion(
             message: "OffsetCommitRequest",
             field: "GroupInstanceId",
             version: 6
         )
-        #expect(throws: problem) { try request.encoded(version: 6) }
+        #expect(throws: failure) { try request.encoded(version: 6) }
         #expect(throws: Never.self) { try request.encoded(version: 7) }
     }
 
     @Test func `a text too long for its length is refused, not cut`() {
         var request = ProduceRequest()
         request.transactionalId = String(repeating: "t", count: 32_768)
-        #expect(throws: EncodingProblem.stringTooLong(32_768)) { try request.encoded(version: 3) }
+        #expect(throws: EncodingError.stringTooLong(32_768)) { try request.encoded(version: 3) }
         #expect(throws: Never.self) { try request.encoded(version: 9) }
     }
 
     @Test func `null where a version does not allow it is refused`() throws {
         var request = MetadataRequest()
         request.topics = nil
-        #expect(throws: EncodingProblem.self) { try request.encoded(version: 0) }
+        #expect(throws: EncodingError.self) { try request.encoded(version: 0) }
         let bytes = try request.encoded(version: 1)
         #expect(try MetadataRequest.decoded(bytes, version: 1).topics == nil)
         #expect(throws: MalformedBytes.unexpectedNull(field: "Topics")) {

@@ -55,7 +55,7 @@ struct Subject: Sendable, CustomTestStringConvertible {
 }
 
 extension SampledMessage {
-    func encoded(version: Int16) throws(EncodingProblem) -> ByteSlice {
+    func encoded(version: Int16) throws(EncodingError) -> ByteSlice {
         var writer = ByteWriter()
         try encode(into: &writer, version: version)
         return writer.finishContiguous()

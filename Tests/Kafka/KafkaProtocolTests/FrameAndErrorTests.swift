@@ -4,7 +4,7 @@ import Testing
 @testable import KafkaProtocol
 
 @Suite struct FrameLengthTests {
-    private func check(_ bytes: [UInt8], limit: Int = 1_000_000) throws(FrameProblem) -> Int {
+    private func check(_ bytes: [UInt8], limit: Int = 1_000_000) throws(FrameLengthError) -> Int {
         try FrameLength.check(ByteSlice(bytes), limit: limit)
     }
 
@@ -16,36 +16,36 @@ import Testing
     }
 
     @Test func `a length beyond the limit is refused`() {
-        #expect(throws: FrameProblem.tooLong(257, limit: 256)) {
+        #expect(throws: FrameLengthError.tooLong(257, limit: 256)) {
             try check([0, 0, 1, 1], limit: 256)
         }
-        #expect(throws: FrameProblem.tooLong(.max, limit: 256)) {
+        #expect(throws: FrameLengthError.tooLong(.max, limit: 256)) {
             try check([0x7f, 0xff, 0xff, 0xff], limit: 256)
         }
     }
 
     @Test func `negative, zero and tiny lengths are refused`() {
-        #expect(throws: FrameProblem.tooShort(0)) { try check([0, 0, 0, 0]) }
-        #expect(throws: FrameProblem.tooShort(7)) { try check([0, 0, 0, 7]) }
-        #expect(throws: FrameProblem.tooShort(-1)) { try check([0xff, 0xff, 0xff, 0xff]) }
-        #expect(throws: FrameProblem.tooShort(.min)) { try check([0x80, 0, 0, 0]) }
+        #expect(throws: FrameLengthError.tooShort(0)) { try check([0, 0, 0, 0]) }
+        #expect(throws: FrameLengthError.tooShort(7)) { try check([0, 0, 0, 7]) }
+        #expect(throws: FrameLengthError.tooShort(-1)) { try check([0xff, 0xff, 0xff, 0xff]) }
+        #expect(throws: FrameLengthError.tooShort(.min)) { try check([0x80, 0, 0, 0]) }
     }
 
     @Test(arguments: ["GET / HTTP/1.1", "POST /a", "HEAD /", "PUT /x"])
     func `a browser is told so`(line: String) {
-        #expect(throws: FrameProblem.http) { try check(Array(line.utf8)) }
+        #expect(throws: FrameLengthError.http) { try check(Array(line.utf8)) }
     }
 
     @Test(arguments: 0...4 as ClosedRange<UInt8>)
     func `a TLS handshake is told so`(minor: UInt8) {
-        #expect(throws: FrameProblem.tls) { try check([0x16, 0x03, minor, 0x02]) }
+        #expect(throws: FrameLengthError.tls) { try check([0x16, 0x03, minor, 0x02]) }
     }
 
     @Test func `every problem says what it is`() {
-        let problems: [FrameProblem] = [
+        let errors: [FrameLengthError] = [
             .http, .tls, .tooShort(3), .tooLong(9, limit: 8), .cutShort,
         ]
-        #expect(Set(problems.map(\.description)).count == problems.count)
+        #expect(Set(errors.map(\.description)).count == errors.count)
     }
 }
 
@@ -88,14 +88,14 @@ import Testing
     }
 
     @Test func `no problem with a batch is reported as success`() {
-        let problems: [InvalidBatch] = [
+        let errors: [InvalidBatch] = [
             .truncated(1), .length(1), .magic(0), .checksum(found: 0, stated: 1),
             .counts(records: 1, lastOffsetDelta: 1), .codec(5), .control, .transactional,
             .severalBatches, .producer(epoch: 0, sequence: 0),
         ]
-        for problem in problems {
-            #expect(problem.errorCode != .none, "\(problem)")
-            #expect(!problem.description.isEmpty)
+        for failure in errors {
+            #expect(failure.errorCode != .none, "\(failure)")
+            #expect(!failure.description.isEmpty)
         }
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 /// What is let into a partition, and what the broker changes in it.
 @Suite struct RecordBatchTests {
-    private func problem(_ bytes: ByteSlice) -> InvalidBatch? {
+    private func failure(_ bytes: ByteSlice) -> InvalidBatch? {
         do throws(InvalidBatch) {
             _ = try RecordBatch.validated(bytes)
             return nil
@@ -29,7 +29,7 @@ import Testing
     @Test func `every length that is cut short is refused`() {
         let bytes = BatchFixture.batch().bytes
         for count in 0..<bytes.count {
-            let found = problem(bytes.prefix(count))
+            let found = failure(bytes.prefix(count))
             switch found {
             case .truncated(count): #expect(count < RecordBatch.headerBytes)
             case .length(let stated):
@@ -42,28 +42,28 @@ import Testing
     @Test(arguments: [Int32.min, -1, 0, 48, Int32.max])
     func `a length that cannot be is refused`(length: Int32) {
         let bytes = BatchFixture.altered { $0.patchBigEndian(length, at: 8) }
-        #expect(problem(bytes) == .length(length))
+        #expect(failure(bytes) == .length(length))
         // As in Kafka, which finds no batch at all where the length is one that a message can have.
-        #expect(problem(bytes)?.errorCode == (length < 14 ? .corruptMessage : .invalidRecord))
+        #expect(failure(bytes)?.errorCode == (length < 14 ? .corruptMessage : .invalidRecord))
     }
 
     @Test func `a length one byte off is refused`() {
         let bytes = BatchFixture.batch().bytes
         let right: Int32 = bytes.loadBigEndian(at: 8)
-        #expect(problem(BatchFixture.altered { $0.patchBigEndian(right + 1, at: 8) }) != nil)
-        #expect(problem(BatchFixture.altered { $0.patchBigEndian(right - 1, at: 8) }) != nil)
+        #expect(failure(BatchFixture.altered { $0.patchBigEndian(right + 1, at: 8) }) != nil)
+        #expect(failure(BatchFixture.altered { $0.patchBigEndian(right - 1, at: 8) }) != nil)
     }
 
     @Test(arguments: [0, 1, 3, -1] as [Int8])
     func `message formats other than 2 are refused`(magic: Int8) {
         let bytes = BatchFixture.altered { $0.patchBigEndian(magic, at: 16) }
-        #expect(problem(bytes) == .magic(magic))
-        #expect(problem(bytes)?.errorCode == .invalidRecord)
+        #expect(failure(bytes) == .magic(magic))
+        #expect(failure(bytes)?.errorCode == .invalidRecord)
     }
 
     @Test func `an old message set shorter than a header is told by its magic`() {
         #expect(
-            problem(BatchFixture.altered { $0.patchBigEndian(Int8(1), at: 16) }.prefix(34))
+            failure(BatchFixture.altered { $0.patchBigEndian(Int8(1), at: 16) }.prefix(34))
                 == .magic(1)
         )
     }
@@ -74,7 +74,7 @@ import Testing
             for bit in 0..<8 {
                 let bytes = made.copied()
                 bytes.patchBigEndian(bytes[place] ^ 1 << UInt8(bit), at: place)
-                guard case .checksum = problem(bytes) else {
+                guard case .checksum = failure(bytes) else {
                     Issue.record("bit \(bit) of byte \(place) may change unnoticed")
                     return
                 }
@@ -93,8 +93,8 @@ import Testing
             $0.patchBigEndian(records, at: 57)
             $0.patchBigEndian(delta, at: 23)
         }
-        #expect(problem(bytes) == .counts(records: records, lastOffsetDelta: delta))
-        #expect(problem(bytes)?.errorCode == .invalidRecord)
+        #expect(failure(bytes) == .counts(records: records, lastOffsetDelta: delta))
+        #expect(failure(bytes)?.errorCode == .invalidRecord)
     }
 
     @Test func `more records than the bytes could hold are refused`() {
@@ -102,27 +102,27 @@ import Testing
             $0.patchBigEndian(Int32.max, at: 57)
             $0.patchBigEndian(Int32.max - 1, at: 23)
         }
-        #expect(problem(bytes) == .counts(records: .max, lastOffsetDelta: .max - 1))
+        #expect(failure(bytes) == .counts(records: .max, lastOffsetDelta: .max - 1))
     }
 
     @Test func `codecs up to zstd pass, others do not`() {
         for codec in Int16(1)...4 {
             let bytes = BatchFixture.altered { $0.patchBigEndian(codec, at: 21) }
-            #expect(problem(bytes) == nil)
+            #expect(failure(bytes) == nil)
         }
         for codec in Int16(5)...7 {
             let bytes = BatchFixture.altered { $0.patchBigEndian(codec, at: 21) }
-            #expect(problem(bytes) == .codec(Int(codec)))
-            #expect(problem(bytes)?.errorCode == .unsupportedCompressionType)
+            #expect(failure(bytes) == .codec(Int(codec)))
+            #expect(failure(bytes)?.errorCode == .unsupportedCompressionType)
         }
     }
 
     @Test func `control and transactional batches are refused`() {
         let control = BatchFixture.altered { $0.patchBigEndian(Int16(0x20), at: 21) }
-        #expect(problem(control) == .control)
+        #expect(failure(control) == .control)
         let transactional = BatchFixture.altered { $0.patchBigEndian(Int16(0x10), at: 21) }
-        #expect(problem(transactional) == .transactional)
-        #expect(problem(transactional)?.errorCode == .transactionalIdAuthorizationFailed)
+        #expect(failure(transactional) == .transactional)
+        #expect(failure(transactional)?.errorCode == .transactionalIdAuthorizationFailed)
         #expect(throws: InvalidBatch.transactionalWithoutProducer) {
             try RecordBatch.validated(transactional, allowsTransactional: true)
         }
@@ -130,17 +130,17 @@ import Testing
 
     @Test func `two batches in one are refused`() {
         let one = BatchFixture.batch().bytes
-        #expect(problem(ByteSlice(one.array + one.array)) == .severalBatches)
-        #expect(problem(ByteSlice(one.array + [0])) == .severalBatches)
+        #expect(failure(ByteSlice(one.array + one.array)) == .severalBatches)
+        #expect(failure(ByteSlice(one.array + [0])) == .severalBatches)
     }
 
     @Test func `a producer without epoch or sequence is refused`() {
         let whole = BatchFixture.batch(producerID: 7, producerEpoch: 0, baseSequence: 0)
-        #expect(problem(whole.bytes) == nil)
+        #expect(failure(whole.bytes) == nil)
         let noEpoch = BatchFixture.batch(producerID: 7, producerEpoch: -1, baseSequence: 0)
-        #expect(problem(noEpoch.bytes) == .producer(epoch: -1, sequence: 0))
+        #expect(failure(noEpoch.bytes) == .producer(epoch: -1, sequence: 0))
         let noSequence = BatchFixture.batch(producerID: 7, producerEpoch: 0, baseSequence: -1)
-        #expect(problem(noSequence.bytes) == .producer(epoch: 0, sequence: -1))
+        #expect(failure(noSequence.bytes) == .producer(epoch: 0, sequence: -1))
     }
 
     @Test func `a changed byte is told or harmless, and never stops the program`() {

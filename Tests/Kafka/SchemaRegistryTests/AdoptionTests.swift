@@ -37,7 +37,7 @@ import Testing
         #expect(registry.served("/schemas/ids/1") == Self.string)
         #expect(registry.served("/subjects/a/versions/1") == Self.string)
         #expect(registry.served("/schemas/ids/2") == Self.bytes)
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
 
         // The loser goes with the winner, and what is written here counts after compaction.
         registry.ask("DELETE /subjects/a/versions/2")
@@ -47,7 +47,7 @@ import Testing
         let compacted = registry.compacted
         #expect(compacted.served("/schemas/ids/1") == "40403")
         #expect(compacted.ask("GET /subjects").text == #"["b"]"#)
-        #expect(compacted.core.statistics.problems.count == 0)
+        #expect(compacted.core.statistics.warnings.count == 0)
     }
 
     @Test func `a lost record that no attempt replaced is kept and named, and keeps its id`() {
@@ -57,13 +57,13 @@ import Testing
         ])
         #expect(registry.core.repairs.allSatisfy { $0.value != nil })
         #expect(registry.register("b", Self.bytes) == 3)
-        let named = registry.core.statistics.problems.named
+        let named = registry.core.statistics.warnings.named
         #expect(named.map { $0.hasPrefix("subject 'b', version 1, id 2: ") } == [true])
         registry.ask("PUT /mode?force=true", #"{"mode":"IMPORT"}"#)
         #expect(registry.code("POST /subjects/c/versions", body(avro(), #""id":2"#)) == 42205)
         #expect(registry.register("b", Self.bytes, #""id":2"#) == 2)
         #expect(registry.served("/schemas/ids/2") == Self.bytes)
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
     }
 
     @Test func `the subject of a lost record does not get the winner's schema for its id`() {
@@ -74,7 +74,7 @@ import Testing
         #expect(registry.served("/schemas/ids/1?subject=a") == Self.string)
         #expect(registry.served("/schemas/ids/1?subject=b") == "42201")
         registry.append([Self.version("b", id: 2, Self.bytes, seq: 2)])
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
     }
 
     @Test func `a record that may have lost is named, and keeps its id`() {
@@ -82,14 +82,14 @@ import Testing
         registry.append(Self.version("a", id: 7, Self.string, seq: 3), at: 4)
         #expect(registry.served("/schemas/ids/7") == "40403")
         #expect(
-            registry.core.statistics.problems.named == [
+            registry.core.statistics.warnings.named == [
                 "subject 'a', version 1, id 7: the record at offset 4 is ignored, since its seq is another offset"
             ]
         )
         #expect(registry.register("b", avro()) == 8)
         registry.ask("PUT /mode/a", #"{"mode":"IMPORT"}"#)
         #expect(registry.register("a", Self.string, #""id":7"#) == 7)
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
     }
 
     @Test func `the settings and deletions of Redpanda have their effect`() {
@@ -108,7 +108,7 @@ import Testing
         // A tombstone has the seq of the record that it removes.
         registry.append([config(1, nil)])
         #expect(registry.ask("GET /config")["compatibilityLevel"]?.stringValue == "BACKWARD")
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
     }
 
     @Test func `an id with two schemas is served only for a subject`() {
@@ -119,11 +119,11 @@ import Testing
         #expect(registry.served("/schemas/ids/1?subject=c") == "42201")
         #expect(registry.served("/schemas/ids/1?subject=a") == Self.string)
         #expect(registry.served("/schemas/ids/1?subject=b") == Self.bytes)
-        #expect(registry.core.statistics.problems.count == 2)
+        #expect(registry.core.statistics.warnings.count == 2)
         // Confluent's leader takes the second back.
         registry.append([record(schemaKey("b", 1), nil)])
         #expect(registry.served("/schemas/ids/1") == Self.string)
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
     }
 
     @Test func `a version that gets another schema under its id is refused until it is restored`() {
@@ -133,7 +133,7 @@ import Testing
         let sorted = #"{"name": "F", "size": 1, "type": "fixed"}"#
         registry.append([Self.version("a", id: 1, sorted)])
         #expect(registry.served("/schemas/ids/1") == sorted)
-        #expect(registry.core.statistics.problems.count == 0)
+        #expect(registry.core.statistics.warnings.count == 0)
     }
 
     @Test func `of the schemas that Redpanda gave an id, the last is served`() {
@@ -159,16 +159,16 @@ import Testing
             record(#"{"keytype":"ASSOC","subject":"f"}"#, "{}"),
             Self.version("g", id: 6, Self.string),
         ])
-        let names = registry.core.statistics.problems.named.map { String($0.prefix { $0 != ":" }) }
+        let names = registry.core.statistics.warnings.named.map { String($0.prefix { $0 != ":" }) }
         let versions = ["a", "b", "c", "d", "e"].enumerated().map {
             "subject '\($1)', version 1, id \($0 + 1)"
         }
         #expect(names == versions + ["subject 'f'"])
         registry.register("r", avro())
-        #expect(registry.core.statistics.problems.count == 5)
+        #expect(registry.core.statistics.warnings.count == 5)
         registry.append((1...20).map { record("noise \($0)", "") })
-        let problems = registry.core.statistics.problems
-        #expect(problems.count == 25 && problems.named.count == 10)
+        let warnings = registry.core.statistics.warnings
+        #expect(warnings.count == 25 && warnings.named.count == 10)
     }
 
     @Test func `the highest id of an adopted context outlives its deletion`() {

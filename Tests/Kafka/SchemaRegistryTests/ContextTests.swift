@@ -184,7 +184,7 @@ extension TestRegistry {
         #expect(registry.code("PUT /config/prices-value", alias) == 42206)
         registry.append([record(#"{"keytype":"CONFIG","subject":"prices-value","magic":0}"#, alias)]
         )
-        #expect(registry.core.statistics.problems.named.first?.hasPrefix("subject 'top'") == true)
+        #expect(registry.core.statistics.warnings.named.first?.hasPrefix("subject 'top'") == true)
         #expect(registry.register("top", user, referring(to: "prices-value")) == 2)
         let other = body(user, referring(to: "prices-value"))
         #expect(registry.code("POST /subjects/other/versions", other) == 42201)

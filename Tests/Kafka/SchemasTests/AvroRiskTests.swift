@@ -75,7 +75,7 @@ struct AvroRiskTests {
             )
         }
         let (read, written) = (try schema(reader), try schema(writer))
-        #expect(try read.problems(reading: written) == [])
+        #expect(try read.errors(reading: written) == [])
         let found = try read.risks(reading: written).map { "\($0.rule) \($0.path)" }
         #expect(found == [risk].compactMap { $0 })
         #expect(try written.risks(reading: written) == [])
@@ -89,10 +89,10 @@ struct AvroRiskTests {
     func `a default that a reader cannot use is incompatible`(type: String, value: String) throws {
         let reader = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
         #expect(
-            try reader.problems(reading: avro(avroRecord("")))
+            try reader.errors(reading: avro(avroRecord("")))
                 == ["READER_FIELD_MISSING_DEFAULT_VALUE /f"]
         )
-        #expect(try reader.problems(reading: reader) == [])
+        #expect(try reader.errors(reading: reader) == [])
     }
 
     @Test(arguments: [
@@ -102,13 +102,13 @@ struct AvroRiskTests {
     func `a default that only Java's reader can use is a risk`(type: String, value: String) throws {
         let reader = try avro(avroRecord(#"{"name":"f","type":\#(type),"default":\#(value)}"#))
         let writer = try avro(avroRecord(""))
-        #expect(try reader.problems(reading: writer) == [])
+        #expect(try reader.errors(reading: writer) == [])
         #expect(try reader.risks(reading: writer).map(\.rule) == ["UNUSABLE_DEFAULT"])
     }
 
     @Test func `a field that names two of the writer's is incompatible`() throws {
         let reader = try avro(avroRecord(#"{"name":"a","type":"int","aliases":["b"]}"#))
         let writer = try avro(avroRecord(#"{"name":"a","type":"int"},{"name":"b","type":"int"}"#))
-        #expect(try reader.problems(reading: writer) == ["AMBIGUOUS_ALIAS /a"])
+        #expect(try reader.errors(reading: writer) == ["AMBIGUOUS_ALIAS /a"])
     }
 }

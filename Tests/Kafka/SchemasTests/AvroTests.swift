@@ -28,7 +28,7 @@ func refusal(_ body: () throws -> some Any) -> SchemaError? {
 extension Schema {
     func encode(_ json: String) throws -> [UInt8] { try encode(json: Array(json.utf8)) }
 
-    func problems(reading writer: Schema) throws -> [String] {
+    func errors(reading writer: Schema) throws -> [String] {
         try incompatibilities(reading: writer).map { "\($0.rule) \($0.path)" }
     }
 }
@@ -47,8 +47,8 @@ struct AvroTests {
                 avroRecord(#"{"name":"next","type":["null","R"]},{"name":"n","type":"\#(type)"}"#)
             )
         }
-        #expect(try list("long").problems(reading: list("int")) == [])
-        #expect(try list("int").problems(reading: list("long")) == ["TYPE_MISMATCH /n"])
+        #expect(try list("long").errors(reading: list("int")) == [])
+        #expect(try list("int").errors(reading: list("long")) == ["TYPE_MISMATCH /n"])
     }
 
     @Test
@@ -115,12 +115,12 @@ struct AvroTests {
             #"{"name":"price","type":["null","float"]},{"name":"tax","type":"int"}"#
         )
         #expect(
-            try new.problems(reading: old) == [
+            try new.errors(reading: old) == [
                 "MISSING_UNION_BRANCH /lines/*/price",
                 "READER_FIELD_MISSING_DEFAULT_VALUE /lines/*/tax",
             ]
         )
-        #expect(try Schema(.json, text: "{}").problems(reading: old) == ["SCHEMA_TYPE_CHANGED /"])
+        #expect(try Schema(.json, text: "{}").errors(reading: old) == ["SCHEMA_TYPE_CHANGED /"])
     }
 
     @Test func `a level decides the directions and the versions that count`() throws {

@@ -29,12 +29,12 @@ struct JSONSchemaPolicyTests {
     func `the lenient policy lets properties come and go, as a risk`(
         old: String,
         new: String,
-        problem: String
+        failure: String
     ) throws {
         let (writer, reader) = (try json(old), try json(new))
-        #expect(try reader.problems(reading: writer) == [problem])
+        #expect(try reader.errors(reading: writer) == [failure])
         #expect(try reader.incompatibilities(reading: writer, policy: .lenient) == [])
-        #expect(try names(reader.risks(reading: writer)) == [problem])
+        #expect(try names(reader.risks(reading: writer)) == [failure])
     }
 
     @Test(arguments: [
@@ -66,11 +66,11 @@ struct JSONSchemaPolicyTests {
     func `the lenient policy refuses other changes`(
         old: String,
         new: String,
-        problem: String
+        failure: String
     ) throws {
         let found = try json(new).incompatibilities(reading: json(old), policy: .lenient)
-        #expect(names(found) == [problem])
-        #expect(try !names(json(new).risks(reading: json(old))).contains(problem))
+        #expect(names(found) == [failure])
+        #expect(try !names(json(new).risks(reading: json(old))).contains(failure))
     }
 
     /// The writer, the reader, the risk, and a document that shows it.
@@ -100,7 +100,7 @@ struct JSONSchemaPolicyTests {
         document: String
     ) throws {
         let (writer, reader) = (try json(old), try json(new))
-        #expect(try reader.problems(reading: writer) == [])
+        #expect(try reader.errors(reading: writer) == [])
         #expect(try names(reader.risks(reading: writer)) == [risk])
         #expect(refusal { try writer.encode(quoted(document)) } == nil)
         #expect(refusal { try reader.encode(quoted(document)) }?.kind == .invalidData)
@@ -113,7 +113,7 @@ struct JSONSchemaPolicyTests {
         ("{'oneOf':[{'const':1},\(text)]}", "{'oneOf':[{'const':1},\(text),{'enum':[2,3]}]}"),
     ])
     func `a branch that cannot overlap is no risk`(old: String, new: String) throws {
-        #expect(try json(new).problems(reading: json(old)) == [])
+        #expect(try json(new).errors(reading: json(old)) == [])
         #expect(try json(new).risks(reading: json(old)) == [])
     }
 

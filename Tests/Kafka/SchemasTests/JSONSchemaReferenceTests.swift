@@ -21,8 +21,8 @@ struct JSONSchemaReferenceTests {
         #expect(refusal { try numbers.encode(#"{"a":["x"],"b":[1]}"#) } == nil)
         #expect(refusal { try numbers.encode(#"{"a":[1]}"#) }?.place == "/a/0")
         #expect(refusal { try numbers.encode(#"{"b":["x"]}"#) }?.place == "/b/0")
-        #expect(try numbers.problems(reading: integers) == [])
-        #expect(try integers.problems(reading: numbers) == ["TYPE_NARROWED /b/*"])
+        #expect(try numbers.errors(reading: integers) == [])
+        #expect(try integers.errors(reading: numbers) == ["TYPE_NARROWED /b/*"])
     }
 
     @Test func `a recursive reference leads to the outermost recursive anchor`() throws {
@@ -54,7 +54,7 @@ struct JSONSchemaReferenceTests {
         let schema = try Schema(.json, text: quoted(text), limits: limits)
         #expect(refusal { try schema.validate() }?.kind == .limitExceeded)
         #expect(refusal { try schema.encode("1") }?.kind == .limitExceeded)
-        #expect(refusal { try schema.problems(reading: json("{}")) }?.kind == .limitExceeded)
+        #expect(refusal { try schema.errors(reading: json("{}")) }?.kind == .limitExceeded)
     }
 
     @Test func `only a value that reaches a meta-schema cannot be checked`() throws {
@@ -64,10 +64,10 @@ struct JSONSchemaReferenceTests {
         let schema = try form("http://json-schema.org/draft-07/schema#")
         #expect(refusal { try schema.encode(#"{"t":1}"#) } == nil)
         #expect(refusal { try schema.encode(#"{"s":{}}"#) }?.kind == .limitExceeded)
-        #expect(try form("https://json-schema.org/draft-07/schema").problems(reading: schema) == [])
-        #expect(try json("{}").problems(reading: schema) == [])
+        #expect(try form("https://json-schema.org/draft-07/schema").errors(reading: schema) == [])
+        #expect(try json("{}").errors(reading: schema) == [])
         let newer = try form("https://json-schema.org/draft/2020-12/schema")
-        #expect(try newer.problems(reading: schema) == ["META_SCHEMA_ADDED /s"])
+        #expect(try newer.errors(reading: schema) == ["META_SCHEMA_ADDED /s"])
         #expect(refusal { try form("https://json-schema.org/other") }?.kind == .invalidSchema)
     }
 

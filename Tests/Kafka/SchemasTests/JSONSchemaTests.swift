@@ -27,8 +27,8 @@ struct JSONSchemaTests {
                     + "'children':{'items':{'oneOf':[{'type':'null'},{'$ref':'#/definitions/t'}]}}}}}}"
             )
         }
-        #expect(try tree("number").problems(reading: tree("integer")) == [])
-        #expect(try tree("integer").problems(reading: tree("number")).first == "TYPE_NARROWED /n")
+        #expect(try tree("number").errors(reading: tree("integer")) == [])
+        #expect(try tree("integer").errors(reading: tree("number")).first == "TYPE_NARROWED /n")
     }
 
     @Test func `the stored text keeps the order and the digits`() throws {
@@ -81,7 +81,7 @@ struct JSONSchemaTests {
             error?.kind == .invalidData && error?.place == place,
             "\(String(describing: error))"
         )
-        #expect(try schema.problems(reading: json(text)) == [])
+        #expect(try schema.errors(reading: json(text)) == [])
     }
 
     /// A looser schema, a tighter one, and why the tighter one cannot read the other.
@@ -128,21 +128,21 @@ struct JSONSchemaTests {
             "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL /a"
         ),
     ])
-    func `constraints may only loosen`(loose: String, tight: String, problem: String) throws {
-        #expect(try json(loose).problems(reading: json(tight)) == [])
-        #expect(try json(tight).problems(reading: json(loose)).first == problem)
+    func `constraints may only loosen`(loose: String, tight: String, failure: String) throws {
+        #expect(try json(loose).errors(reading: json(tight)) == [])
+        #expect(try json(tight).errors(reading: json(loose)).first == failure)
     }
 
     @Test func `unevaluated items beside another subschema's items can be read`() throws {
         let schema = try json("{\(draft2020),'items':{},'allOf':[{'unevaluatedItems':false}]}")
-        #expect(try schema.problems(reading: schema) == [])
+        #expect(try schema.errors(reading: schema) == [])
     }
 
     @Test func `a required property with a default may be added to a closed object`() throws {
         let new = try json(
             "{'properties':{'a':{'type':'string','default':''}},'required':['a'],\(closed)}"
         )
-        #expect(try new.problems(reading: json("{\(closed)}")) == [])
+        #expect(try new.errors(reading: json("{\(closed)}")) == [])
     }
 
     @Test func `a ref finds the registry's references, and nothing else`() throws {
@@ -158,7 +158,7 @@ struct JSONSchemaTests {
             )
         }
         #expect(refusal { try order("integer").encode(#"[{"id":"x"}]"#) }?.place == "/0/id")
-        #expect(try order("integer").problems(reading: order("string")) == ["TYPE_CHANGED /*/id"])
+        #expect(try order("integer").errors(reading: order("string")) == ["TYPE_CHANGED /*/id"])
         for target in ["https://shop.invalid/a.json", "#/definitions/none", "#none"] {
             #expect(refusal { try json("{'$ref':'\(target)'}") }?.place == "$ref \(target)")
         }

@@ -31,9 +31,9 @@ struct ProtobufRiskTests {
     func `the members of a oneof count by number`(
         old: String,
         new: String,
-        problems: [String]
+        errors: [String]
     ) throws {
-        #expect(try schema(new).problems(reading: schema(old)) == problems)
+        #expect(try schema(new).errors(reading: schema(old)) == errors)
     }
 
     @Test func `an imported message may move to another package`() throws {
@@ -50,21 +50,21 @@ struct ProtobufRiskTests {
             )
         }
         let old = try user("x.v1", "int32")
-        #expect(try user("y", "int64").problems(reading: old) == [])
+        #expect(try user("y", "int64").errors(reading: old) == [])
         #expect(
-            try user("y", "float").problems(reading: old) == [
+            try user("y", "float").errors(reading: old) == [
                 "FIELD_SCALAR_KIND_CHANGED /x.v1.A.B/v"
             ]
         )
     }
 
     @Test func `a required field may become optional unless it is a number`() throws {
-        func problems(_ type: String) throws -> [String] {
+        func errors(_ type: String) throws -> [String] {
             try schema("optional \(type) a = 1;", syntax: "proto2")
-                .problems(reading: schema("required \(type) a = 1;", syntax: "proto2"))
+                .errors(reading: schema("required \(type) a = 1;", syntax: "proto2"))
         }
-        #expect(try problems("string") == [])
-        #expect(try problems("int32") == ["FIELD_NUMERIC_LABEL_CHANGED /M/a"])
+        #expect(try errors("string") == [])
+        #expect(try errors("int32") == ["FIELD_NUMERIC_LABEL_CHANGED /M/a"])
     }
 
     @Test(
@@ -100,7 +100,7 @@ struct ProtobufRiskTests {
         risks: [String]
     ) throws {
         let (writer, reader) = (try schema(old), try schema(new))
-        #expect(try reader.problems(reading: writer) == [])
+        #expect(try reader.errors(reading: writer) == [])
         #expect(try reader.risks(reading: writer).map { "\($0.rule) \($0.path)" } == risks)
         #expect(try writer.risks(reading: schema(old)) == [])
     }

@@ -198,20 +198,20 @@ struct ProtobufCompatibilityTests {
             ),
         ] as [(String, String, String?)]
     )
-    func `a change is judged by its rule`(old: String, new: String, problem: String?) throws {
+    func `a change is judged by its rule`(old: String, new: String, failure: String?) throws {
         func schema(_ body: String) throws -> Schema {
             try proto("package p; message M { \(body) } message N {} enum E { Z = 0; }")
         }
-        #expect(try schema(new).problems(reading: schema(old)) == [problem].compactMap { $0 })
+        #expect(try schema(new).errors(reading: schema(old)) == [failure].compactMap { $0 })
     }
 
     @Test func `a required field can be neither added nor removed, and the package stays`() throws {
         let without = try proto("message M {}", syntax: "proto2")
         let with = try proto("message M { required int32 a = 1; }", syntax: "proto2")
-        #expect(try with.problems(reading: without) == ["REQUIRED_FIELD_ADDED /M/a"])
-        #expect(try without.problems(reading: with) == ["REQUIRED_FIELD_REMOVED /M/a"])
+        #expect(try with.errors(reading: without) == ["REQUIRED_FIELD_ADDED /M/a"])
+        #expect(try without.errors(reading: with) == ["REQUIRED_FIELD_REMOVED /M/a"])
         #expect(
-            try proto("package p; message M {}").problems(reading: without) == ["PACKAGE_CHANGED /"]
+            try proto("package p; message M {}").errors(reading: without) == ["PACKAGE_CHANGED /"]
         )
     }
 
@@ -220,9 +220,9 @@ struct ProtobufCompatibilityTests {
             let node = try proto("package t; message Node { Node next = 1; \(type) v = 2; }")
             return try proto(#"import "n"; message M { t.Node root = 1; }"#, ["n": node])
         }
-        #expect(try schema("int64").problems(reading: schema("int32")).isEmpty)
+        #expect(try schema("int64").errors(reading: schema("int32")).isEmpty)
         #expect(
-            try schema("float").problems(reading: schema("int32")) == [
+            try schema("float").errors(reading: schema("int32")) == [
                 "FIELD_SCALAR_KIND_CHANGED /t.Node/v"
             ]
         )

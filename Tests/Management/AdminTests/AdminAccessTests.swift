@@ -99,7 +99,7 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
             authorization: authorization,
             clientHost: "192.0.2.1"
         )
-        switch routes.answer(request) {
+        switch routes.respond(request) {
         case .now(let response): return response
         case .asking(let ask), .askingStore(let ask): return await ask()()
         }

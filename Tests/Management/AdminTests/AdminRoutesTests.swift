@@ -26,7 +26,7 @@ import Testing
             authorization: authorization,
             origin: origin
         )
-        switch (given ?? routes()).answer(request) {
+        switch (given ?? routes()).respond(request) {
         case .now(let response): return response
         case .asking(let ask), .askingStore(let ask): return await ask()()
         }
@@ -134,12 +134,12 @@ import Testing
     }
 
     @Test func `no cause hides another, and the worst comes first`() async throws {
-        var problems: [ClusterHealth.Problem] = [.nodeDown(3)]
+        var issues: [ClusterHealth.Issue] = [.nodeDown(3)]
         for index in 0..<300 as Range<Int32> {
-            problems.append(.underReplicated(topic: "a", partition: index, missing: [3]))
-            problems.append(.leaderless(topic: "z", partition: index))
+            issues.append(.underReplicated(topic: "a", partition: index, missing: [3]))
+            issues.append(.leaderless(topic: "z", partition: index))
         }
-        view.health = ClusterHealth(problems + [.condition(node: 2, kind: "odd", message: "m")])
+        view.health = ClusterHealth(issues + [.condition(node: 2, kind: "odd", message: "m")])
         let json = try JSONReader.parse(await get("/admin/cluster/health").body[...])
         func all(_ list: String, _ name: String) -> [String] {
             (json[list]?.arrayValue ?? []).compactMap { $0[name]?.stringValue }
@@ -301,11 +301,11 @@ import Testing
         let closed = ["/metrics", "/admin/cluster/members", "/admin/nothing", "/", "/livez/"]
         for path in open + closed {
             for given in [nil, "Bearer \(secret)"] {
-                let answer = routes.answer(
+                let reply = routes.respond(
                     AdminRequest(method: "GET", path: path, authorization: given)
                 )
                 var isRefused = false
-                if case .now(let response) = answer { isRefused = response.status == 401 }
+                if case .now(let response) = reply { isRefused = response.status == 401 }
                 #expect(isRefused == (given == nil && closed.contains(path)), "\(path)")
             }
         }

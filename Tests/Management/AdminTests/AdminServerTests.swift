@@ -59,18 +59,18 @@ import Testing
         defer { server.stop() }
         let one = "GET /admin/cluster/members HTTP/1.1\r\nHost: localhost\r\n\r\n"
         let last = "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
-        let answer = try await exchange(one + one + last, with: server)
-        #expect(answer.split(separator: "HTTP/1.1 200 OK").count == 3)
-        #expect(answer.split(separator: "\"cluster_id\"").count == 3)
-        #expect(answer.hasSuffix("\r\nlive\n"))
+        let response = try await exchange(one + one + last, with: server)
+        #expect(response.split(separator: "HTTP/1.1 200 OK").count == 3)
+        #expect(response.split(separator: "\"cluster_id\"").count == 3)
+        #expect(response.hasSuffix("\r\nlive\n"))
     }
 
     @Test func `escapes of a path are undone, and its query is passed over`() async throws {
         let server = try start()
         defer { server.stop() }
         let path = "/admin/cluster/transfer-leader/my%2Dtopic/0/1?x=y"
-        let answer = try await get(path, method: "POST", with: server)
-        #expect(answer.hasPrefix("HTTP/1.1 200 OK\r\n"))
+        let response = try await get(path, method: "POST", with: server)
+        #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
         #expect(view.asked == "my-topic 0 1")
     }
 
@@ -82,9 +82,9 @@ import Testing
         let server = try start(limits)
         defer { server.stop() }
         view.stall()
-        let answer = try await get("/admin/cluster/members", with: server)
-        #expect(answer.hasPrefix("HTTP/1.1 503 "))
-        #expect(answer.contains("the node did not answer in time"))
+        let response = try await get("/admin/cluster/members", with: server)
+        #expect(response.hasPrefix("HTTP/1.1 503 "))
+        #expect(response.contains("the node did not answer in time"))
         view.release()
         #expect(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
     }
@@ -103,10 +103,10 @@ import Testing
             while !stuck.isTurned {}
         }
         while !begun.isTurned { await Task.yield() }
-        let answer = try await get("/admin/cluster/health", with: server)
+        let response = try await get("/admin/cluster/health", with: server)
         let alive = try await get("/livez", with: server)
         stuck.turn()
-        #expect(answer.hasPrefix("HTTP/1.1 503 ") && alive.contains(" 200 OK"))
+        #expect(response.hasPrefix("HTTP/1.1 503 ") && alive.contains(" 200 OK"))
         #expect(try await get("/admin/cluster/health", with: server).contains(" 200 OK"))
     }
 
@@ -116,10 +116,10 @@ import Testing
         limits.deadlineNanoseconds = .seconds(3600)
         let server = try start(limits)
         view.stall()
-        async let answer = get("/admin/cluster/members", with: server)
+        async let response = get("/admin/cluster/members", with: server)
         while !server.isAnyoneWaiting { await Task.yield() }
         server.stop()
-        #expect(try await !answer.contains(" 200 "))
+        #expect(try await !response.contains(" 200 "))
         view.release()
     }
 
@@ -156,8 +156,8 @@ import Testing
         let server = try start()
         defer { server.stop() }
         let long = "X: " + String(repeating: "x", count: 40_000) + "\r\n"
-        let answer = try await get("/livez", long, with: server)
-        #expect(!answer.contains(" 200 "))
+        let response = try await get("/livez", long, with: server)
+        #expect(!response.contains(" 200 "))
         #expect(try await get("/livez", with: server).contains(" 200 "))
     }
 
@@ -211,7 +211,7 @@ import Testing
     @Test func `an address that is taken says so`() throws {
         let server = try start()
         defer { server.stop() }
-        let problem = #expect(throws: AdminListenProblem.self) {
+        let failure = #expect(throws: AdminListenError.self) {
             _ = try AdminServer.start(
                 AdminRoutes(token: nil),
                 on: server.address,
@@ -219,11 +219,11 @@ import Testing
                 platform: Self.platform
             )
         }
-        #expect(problem.map { "\($0)" } == "\(server.address): Address already in use")
+        #expect(failure.map { "\($0)" } == "\(server.address): Address already in use")
     }
 
     @Test func `a host that does not exist says so`() {
-        let problem = #expect(throws: AdminListenProblem.self) {
+        let failure = #expect(throws: AdminListenError.self) {
             _ = try AdminServer.start(
                 AdminRoutes(token: nil),
                 on: SocketAddress(host: "no.such.host.invalid", port: 0),
@@ -231,7 +231,7 @@ import Testing
                 platform: Self.platform
             )
         }
-        #expect(problem?.address.host == "no.such.host.invalid")
+        #expect(failure?.address.host == "no.such.host.invalid")
     }
 }
 

@@ -9,7 +9,7 @@ import Testing
             hosts: AllowedHosts(allowed)
         )
         let request = AdminRequest(method: "GET", path: "/livez", host: host)
-        guard case .now(let response) = routes.answer(request) else { return nil }
+        guard case .now(let response) = routes.respond(request) else { return nil }
         return response.status
     }
 

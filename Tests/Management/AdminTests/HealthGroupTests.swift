@@ -6,14 +6,14 @@ import Testing
 
 /// One cause is one problem, with its consequences beneath it.
 @Suite struct HealthGroupTests {
-    private typealias Problem = ClusterHealth.Problem
+    private typealias Issue = ClusterHealth.Issue
 
     /// Each group as its message, and then those of its consequences.
     private func outline(
-        _ problems: [Problem],
-        dependencies: [Problem: [Int32]] = [:]
+        _ issues: [Issue],
+        dependencies: [Issue: [Int32]] = [:]
     ) -> [[String]] {
-        var health = ClusterHealth(problems)
+        var health = ClusterHealth(issues)
         health.dependencies = dependencies
         let identity = ClientIdentity(principal: .anonymous, host: "127.0.0.1", listener: "admin")
         let caller = AdminCaller(identity: identity, acls: nil)
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func `stopped nodes explain their partitions, and internal topics come last`() {
-        let stopped = Problem.leaderless(topic: "t", partition: 0)
+        let stopped = Issue.leaderless(topic: "t", partition: 0)
         let found = outline(
             [
                 .nodeDown(2), .nodeDown(3),
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func `what a stopped node does not explain is a problem of its own`() {
-        let lost = Problem.leaderless(topic: "lost", partition: 0)
+        let lost = Issue.leaderless(topic: "lost", partition: 0)
         let found = outline(
             [.nodeDown(3), .underReplicated(topic: "t", partition: 0, missing: [2, 3]), lost],
             dependencies: [lost: []]
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test func `an offline replica explains its partition`() {
-        let stopped = Problem.leaderless(topic: "t", partition: 0)
+        let stopped = Issue.leaderless(topic: "t", partition: 0)
         let found = outline(
             [.hasOffline(node: 3), .offline(node: 3, topic: "t", partition: 0), stopped],
             dependencies: [stopped: []]

@@ -63,7 +63,7 @@ private struct EchoingRegistry: RegistryBackend {
         routes.publish(EchoingRegistry(), access: access)
         var request = AdminRequest(method: "GET", path: "/subjects", authorization: header)
         request.certificate = certificate.map { NumberedChain(number: $0) }
-        guard case .asking(let ask) = routes.answer(request) else { return "not asked" }
+        guard case .asking(let ask) = routes.respond(request) else { return "not asked" }
         let response = await ask()()
         return response.status == 200 ? response.body : "\(response.status)"
     }

@@ -36,7 +36,7 @@ private func cluster(
     return (configuration, warnings)
 }
 
-private func problems(
+private func errors(
     _ arguments: String...,
     environment: [String: String] = [:],
     file: String? = nil
@@ -49,7 +49,7 @@ private func problems(
         )
         return []
     } catch {
-        return error.problems
+        return error.errors
     }
 }
 
@@ -123,7 +123,7 @@ private let threeNodes = """
             "--seed-nodes=2@b:5001,3@c:5001"
         )
         #expect(new.nodes == old.nodes && new.raftListenAddress == old.raftListenAddress)
-        #expect(problems("cluster", "--node-id=1", "--seed-nodes=b:5001").count == 1)
+        #expect(errors("cluster", "--node-id=1", "--seed-nodes=b:5001").count == 1)
     }
 
     @Test func `a list of peers may name this node`() throws {
@@ -253,21 +253,21 @@ private let threeNodes = """
 
     @Test func `a node needs an id and others`() {
         #expect(
-            problems("cluster", basic, "--raft-addr=a:1") == [
+            errors("cluster", basic, "--raft-addr=a:1") == [
                 "node.id is not set; give each node its own with --node-id or in the file"
             ]
         )
         #expect(
-            problems("cluster", "--node-id=0", basic, "--raft-addr=a:1", "--listen-addr=a:2") == []
+            errors("cluster", "--node-id=0", basic, "--raft-addr=a:1", "--listen-addr=a:2") == []
         )
         #expect(
-            problems("cluster", "--node-id=1") == [
+            errors("cluster", "--node-id=1") == [
                 "no other node is given; expected --peers 2@node2:5001,3@node3:5001, or [[nodes]] "
                     + "in the file"
             ]
         )
         #expect(
-            problems("cluster", "--node-id=1", basic) == [
+            errors("cluster", "--node-id=1", basic) == [
                 "raft.addr is not set; the other nodes connect to it"
             ]
         )
@@ -275,7 +275,7 @@ private let threeNodes = """
 
     @Test func `a node must be one of the nodes`() {
         #expect(
-            problems("start", "--node-id", "4", file: threeNodes) == [
+            errors("start", "--node-id", "4", file: threeNodes) == [
                 "node.id is 4 (--node-id), and the nodes are 1, 2, 3; this node must be one of them"
             ]
         )
@@ -283,7 +283,7 @@ private let threeNodes = """
 
     @Test func `ids and addresses are each one node's`() {
         #expect(
-            problems(
+            errors(
                 "cluster",
                 "--node-id=1",
                 "--raft-addr=a:1",
@@ -296,13 +296,13 @@ private let threeNodes = """
         )
         let twice = threeNodes.replacing("node3:9092", with: "node1:9092")
         #expect(
-            problems("start", file: twice) == [
+            errors("start", file: twice) == [
                 "nodes 1 and 3 have the same kafka address node1:9092"
             ]
         )
         let same = threeNodes.replacing("node3:9092", with: "node3:5001")
         #expect(
-            problems("start", file: same) == [
+            errors("start", file: same) == [
                 "node 3 has node3:5001 for clients and for nodes; expected two ports"
             ]
         )
@@ -310,7 +310,7 @@ private let threeNodes = """
 
     @Test func `nodes are given once`() {
         #expect(
-            problems("start", "--peers=1@a:1", file: threeNodes) == [
+            errors("start", "--peers=1@a:1", file: threeNodes) == [
                 "the nodes are given twice: peers (--peers) and [[nodes]] (c.toml:5); keep one of them"
             ]
         )
@@ -318,33 +318,33 @@ private let threeNodes = """
 
     @Test func `addresses must be such that others can connect`() {
         #expect(
-            problems("cluster", "--node-id=1", "--raft-addr=127.0.0.1:5001", basic) == [
+            errors("cluster", "--node-id=1", "--raft-addr=127.0.0.1:5001", basic) == [
                 "node 1 is at 127.0.0.1:5001, which other machines cannot connect to, and not all "
                     + "nodes are on this machine"
             ]
         )
         let wildcard = threeNodes.replacing("advertised_raft_addr = \"node2:5002\"\n", with: "")
         #expect(
-            problems("start", file: wildcard) == [
+            errors("start", file: wildcard) == [
                 "c.toml:13: raft_addr is 0.0.0.0:5001, which nobody can connect to; add "
                     + "advertised_raft_addr"
             ]
         )
-        #expect(problems("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@b:0").count == 1)
-        #expect(problems("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@:1").count == 1)
+        #expect(errors("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@b:0").count == 1)
+        #expect(errors("cluster", "--node-id=1", "--raft-addr=a:1", "--peers=2@:1").count == 1)
         #expect(
-            problems("cluster", "--node-id=1", "--raft-addr=:0", "--listen-addr=:2", basic).count
+            errors("cluster", "--node-id=1", "--raft-addr=:0", "--listen-addr=:2", basic).count
                 == 1
         )
         #expect(
-            problems("cluster", "--node-id=1", "--raft-addr=a:1", basic) == [
+            errors("cluster", "--node-id=1", "--raft-addr=a:1", basic) == [
                 "listen.addr is 127.0.0.1:9092, which clients on other machines are told to connect "
                     + "to; expected an address that they reach this machine by, as --listen-addr "
                     + "0.0.0.0:9092"
             ]
         )
         #expect(
-            problems("cluster", "--node-id=1", "--raft-addr=:1", "--listen-addr=:1", basic).count
+            errors("cluster", "--node-id=1", "--raft-addr=:1", "--listen-addr=:1", basic).count
                 == 1
         )
     }
@@ -360,30 +360,30 @@ private let threeNodes = """
             kafka_addr = "b:1"
             """
         #expect(
-            problems("start", file: file) == [
+            errors("start", file: file) == [
                 "c.toml:3: id is '-1'; expected a whole number 0 to 2147483647",
                 "c.toml:4: unknown key kafka_adr of a node; did you mean kafka_addr?",
                 "c.toml:5: raft_addr is 'a'; expected HOST:PORT, [IPV6]:PORT or :PORT",
             ]
         )
         #expect(
-            problems("start", file: "node.id = 1\n[[nodes]]\nrack = 'a'") == [
+            errors("start", file: "node.id = 1\n[[nodes]]\nrack = 'a'") == [
                 "c.toml:3: a node without id", "c.toml:3: a node without kafka_addr",
                 "c.toml:3: a node without raft_addr",
             ]
         )
-        #expect(problems("start", file: "nodes = 3").count == 1)
+        #expect(errors("start", file: "nodes = 3").count == 1)
     }
 
     @Test func `numbers must fit each other`() {
-        let factor = problems("start", "--default-replication-factor=4", file: threeNodes)
+        let factor = errors("start", "--default-replication-factor=4", file: threeNodes)
         #expect(
             factor == [
                 "default.replication.factor is 4 (--default-replication-factor); expected at most 3, "
                     + "which is how many nodes there are"
             ]
         )
-        let least = problems(
+        let least = errors(
             "start",
             "--default-replication-factor=2",
             environment: ["CHRONIK_MIN_INSYNC_REPLICAS": "3"],
@@ -395,21 +395,21 @@ private let threeNodes = """
                     + "default.replication.factor, which is 2"
             ]
         )
-        #expect(problems("start", "--raft-heartbeat-interval-ms=100", file: threeNodes).count == 1)
+        #expect(errors("start", "--raft-heartbeat-interval-ms=100", file: threeNodes).count == 1)
         #expect(
-            problems("start", "--raft-snapshot-bytes-per-second=0", file: threeNodes).count == 1
+            errors("start", "--raft-snapshot-bytes-per-second=0", file: threeNodes).count == 1
         )
     }
 
     @Test func `TLS needs all its files, and they must be there`() {
         #expect(
-            problems("start", "--raft-tls-cert-file=cert", file: threeNodes) == [
+            errors("start", "--raft-tls-cert-file=cert", file: threeNodes) == [
                 "TLS between nodes needs raft.tls.cert.file, raft.tls.key.file, raft.tls.ca.file; "
                     + "raft.tls.key.file and raft.tls.ca.file not set",
                 "raft.tls.cert.file: cert: missing",
             ]
         )
-        let all = problems(
+        let all = errors(
             "start",
             "--raft-tls-cert-file=cert",
             "--raft-tls-key-file=key",
@@ -425,7 +425,7 @@ private let threeNodes = """
     }
 
     @Test func `a node of its own takes no setting of a cluster`() {
-        let found = problems(
+        let found = errors(
             "standalone",
             "--peers=2@b:1",
             environment: ["CHRONIK_RAFT_ADDR": "a:1"],
@@ -442,7 +442,7 @@ private let threeNodes = """
 
     @Test func `unknown variables name the nearest`() {
         #expect(
-            problems("cluster", environment: ["CHRONIK_RAFT_ADRR": "a:1"]).first
+            errors("cluster", environment: ["CHRONIK_RAFT_ADRR": "a:1"]).first
                 == "unknown environment variable CHRONIK_RAFT_ADRR; did you mean CHRONIK_RAFT_ADDR?"
         )
     }
@@ -479,7 +479,7 @@ private let threeNodes = """
         ("127.0.0.1.example:1", false), ("127.evil:1", false), ("[::]:1", false),
     ])
     func `beyond this machine only with a token`(_ address: String, _ isLocal: Bool) throws {
-        #expect(problems("standalone", "--admin-addr", address).isEmpty == isLocal)
+        #expect(errors("standalone", "--admin-addr", address).isEmpty == isLocal)
         let arguments = ["standalone", "--admin-addr", address, "--admin-token-file", "t"]
         _ = try parse(arguments, files: ["t": "0123456789abcdef\n"])
     }
@@ -496,7 +496,7 @@ private let threeNodes = """
             #expect(error?.message.contains("is not a token") == true)
             #expect(error?.message.contains("secret") == false)
         }
-        let missing = problems("standalone", "--admin-token-file=t")
+        let missing = errors("standalone", "--admin-token-file=t")
         #expect(missing == ["admin.token.file: t: missing"])
     }
 }

@@ -41,7 +41,7 @@ private func configuration(
 }
 
 /// The problems, or none when it was accepted.
-private func problems(
+private func errors(
     _ arguments: String...,
     environment: [String: String] = [:],
     file: String? = nil
@@ -55,7 +55,7 @@ private func problems(
         )
         return []
     } catch {
-        return error.problems
+        return error.errors
     }
 }
 
@@ -136,16 +136,16 @@ private func problems(
         #expect(try configuration("--unsafe-no-fsync").noFsync)
         #expect(try !configuration("--auto-create-topics-enable", "false").autoCreateTopics)
         #expect(try !configuration("--auto-create-topics-enable=false").autoCreateTopics)
-        #expect(problems("standalone", "--unsafe-no-fsync=maybe").count == 1)
+        #expect(errors("standalone", "--unsafe-no-fsync=maybe").count == 1)
     }
 
     @Test func `-1 is a value, another option is not`() throws {
         #expect(try configuration("--log-retention-bytes", "-1").logRetentionBytes == -1)
         #expect(
-            problems("standalone", "--data-dir", "--node-id", "1")
+            errors("standalone", "--data-dir", "--node-id", "1")
                 == ["--data-dir needs a value: --data-dir DIR"]
         )
-        #expect(problems("standalone", "--config") == ["--config needs a value: --config FILE"])
+        #expect(errors("standalone", "--config") == ["--config needs a value: --config FILE"])
     }
 
     @Test func `help and version are answers`() throws {
@@ -215,16 +215,16 @@ private func problems(
         ("-x", "unknown flag -x"),
         ("extra", "unexpected argument extra"),
     ])
-    func `unknown flags name the nearest`(_ flag: String, _ problem: String) {
-        #expect(problems("standalone", flag) == [problem])
+    func `unknown flags name the nearest`(_ flag: String, _ failure: String) {
+        #expect(errors("standalone", flag) == [failure])
     }
 
     @Test func `unknown commands name the nearest`() {
         #expect(
-            problems("standalon") == ["unknown command standalon; did you mean standalone?"]
+            errors("standalon") == ["unknown command standalon; did you mean standalone?"]
         )
         #expect(
-            problems() == [
+            errors() == [
                 "no command given; expected chronik-server standalone, cluster or start, or --help"
             ]
         )
@@ -232,12 +232,12 @@ private func problems(
 
     @Test func `unknown keys name the nearest, with file and line`() {
         #expect(
-            problems("standalone", "--config", "c.toml", file: "[wal]\nprofle = 'low'") == [
+            errors("standalone", "--config", "c.toml", file: "[wal]\nprofle = 'low'") == [
                 "c.toml:2: unknown setting wal.profle; did you mean wal.profile?"
             ]
         )
         #expect(
-            problems("standalone", "--set", "num.partition=3") == [
+            errors("standalone", "--set", "num.partition=3") == [
                 "--set num.partition=3: unknown setting num.partition; did you mean num.partitions?"
             ]
         )
@@ -251,7 +251,7 @@ private func problems(
             "CHRONIK_PORT_9092_TCP_PORT": "9092", "CHRONIK_PORT_9092_TCP_ADDR": "10.0.0.1",
             "CHRONIK_HEADLESS_SERVICE_HOST": "10.0.0.2",
         ]
-        #expect(problems("standalone", environment: environment) == [])
+        #expect(errors("standalone", environment: environment) == [])
     }
 
     @Test(arguments: [
@@ -265,7 +265,7 @@ private func problems(
 
     @Test func `there is one directory`() {
         #expect(
-            problems("standalone", "--set", "log.dirs=/a,/b") == [
+            errors("standalone", "--set", "log.dirs=/a,/b") == [
                 "--set log.dirs is '/a,/b'; expected one directory, since all partitions share one log"
             ]
         )
@@ -273,7 +273,7 @@ private func problems(
 
     @Test func `unknown variables name the nearest`() {
         #expect(
-            problems("standalone", environment: ["CHRONIK_DATADIR": "x", "OTHER_DATADIR": "x"]) == [
+            errors("standalone", environment: ["CHRONIK_DATADIR": "x", "OTHER_DATADIR": "x"]) == [
                 "unknown environment variable CHRONIK_DATADIR; did you mean CHRONIK_DATA_DIR?"
             ]
         )
@@ -281,23 +281,23 @@ private func problems(
 
     @Test func `bad values say what is allowed`() {
         #expect(
-            problems("standalone", "--wal-profile", "fast") == [
+            errors("standalone", "--wal-profile", "fast") == [
                 "--wal-profile is 'fast'; expected one of low, medium, high, ultra"
             ]
         )
         #expect(
-            problems("standalone", "--config", "c.toml", file: "\nnum.partitions = 0") == [
+            errors("standalone", "--config", "c.toml", file: "\nnum.partitions = 0") == [
                 "c.toml:2: num.partitions is '0'; expected a whole number 1 to 100000"
             ]
         )
         #expect(
-            problems("standalone", environment: ["CHRONIK_WAL_FILE_BYTES": "1kb"]) == [
+            errors("standalone", environment: ["CHRONIK_WAL_FILE_BYTES": "1kb"]) == [
                 "CHRONIK_WAL_FILE_BYTES is '1kb'; expected a size such as 65536, 64KiB or 1GiB, "
                     + "64KiB to 1GiB"
             ]
         )
         #expect(
-            problems("standalone", "--set", "log.retention.hours=soon") == [
+            errors("standalone", "--set", "log.retention.hours=soon") == [
                 "--set log.retention.hours is 'soon'; expected a duration such as 500ms, 30s or 7d, "
                     + "or a number of hours, 0 to 2147483647h, or -1 for no limit"
             ]
@@ -305,7 +305,7 @@ private func problems(
     }
 
     @Test func `all problems are told at once`() {
-        let found = problems(
+        let found = errors(
             "standalone",
             "--nodeid",
             "1",
@@ -319,7 +319,7 @@ private func problems(
 
     @Test func `a setting and its alias in one file contradict each other`() {
         #expect(
-            problems("standalone", "--config", "c.toml", file: "node.id = 1\nbroker.id = 2") == [
+            errors("standalone", "--config", "c.toml", file: "node.id = 1\nbroker.id = 2") == [
                 "c.toml:2: broker.id was already set in line 1"
             ]
         )
@@ -338,7 +338,7 @@ private func problems(
                 version: "1"
             )
         }
-        #expect(error?.problems.count == 1, "\(arguments)")
+        #expect(error?.errors.count == 1, "\(arguments)")
     }
 }
 
@@ -398,9 +398,9 @@ private func problems(
         #expect("\(listening.advertisedAddress)" == bound)
 
         let all = try configuration("--listen-addr", ":9092")
-        let told = all.listeners[0].advertisedAddress
-        #expect(told.port == 9092)
-        #expect(!ServerConfiguration.isWildcard(told.host) && !told.host.isEmpty)
+        let reported = all.listeners[0].advertisedAddress
+        #expect(reported.port == 9092)
+        #expect(!ServerConfiguration.isWildcard(reported.host) && !reported.host.isEmpty)
     }
 
     @Test func `what is dangerous is warned of`() throws {

@@ -35,6 +35,6 @@ import Testing
     ])
     func `an option of another command is refused`(command: String, option: String, why: String) {
         let error = #expect(throws: ConfigurationError.self) { try parse(command, option) }
-        #expect(error?.problems == [why])
+        #expect(error?.errors == [why])
     }
 }

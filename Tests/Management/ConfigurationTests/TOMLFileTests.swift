@@ -105,7 +105,7 @@ import Testing
 
     @Test(arguments: ["test.toml", "test.properties"])
     func `keys and their number have limits`(_ path: String) throws {
-        func problem(_ text: String) -> String? {
+        func failure(_ text: String) -> String? {
             #expect(throws: ConfigurationError.self) {
                 _ = try ConfigurationFile(text, path: path)
             }?
@@ -113,9 +113,9 @@ import Testing
         }
         let many = (0..<4096).map { "k\($0) = 1\n" }.joined()
         #expect(try ConfigurationFile(many, path: path).entries.count == 4096)
-        #expect(problem(many + "more = 1") == "\(path): more than 4096 values")
+        #expect(failure(many + "more = 1") == "\(path): more than 4096 values")
         let long = String(repeating: "k", count: 257)
-        #expect(problem("\n\(long) = 1") == "\(path):2: a key is longer than 256 bytes")
+        #expect(failure("\n\(long) = 1") == "\(path):2: a key is longer than 256 bytes")
     }
 
     @Test(arguments: [

@@ -55,7 +55,9 @@ import Testing
         let machine = cluster.machine(1)
         try cluster.makeTopics(["t"], on: [[0]])
         for offset: Int64 in 0...2 {
-            #expect(try cluster.told(of: ["t"], by: machine).topics[0].partitions[0].leaderId == 0)
+            #expect(
+                try cluster.metadata(of: ["t"], by: machine).topics[0].partitions[0].leaderId == 0
+            )
             #expect(try Self.produce(cluster, on: machine) == offset)
             if offset == 0 { machine.kill() } else { try machine.stop() }
             machine.start()

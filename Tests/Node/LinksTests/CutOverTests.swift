@@ -139,7 +139,7 @@ import Testing
     }
 
     @Test func `the status has the time left, and hides what its reader may not describe`() {
-        var reports = ClusterMirrors.Reports(problems: ["topic b is in trouble"])
+        var reports = ClusterMirrors.Reports(issues: ["topic b is in trouble"])
         for id in mirrors.partitions {
             reports.partitions[id] = MirrorReport(id: id, lag: 100, offsetsPerSecond: 10)
         }
@@ -166,7 +166,7 @@ import Testing
         #expect(report.missing == 6..<9)
         let node = NodeMirrorReport(
             partitions: [report, MirrorReport(id: a1)],
-            problems: ["p"],
+            issues: ["p"],
             followedAt: 5
         )
         #expect(try NodeMirrorReport(decoding: node.encoded()) == node)

@@ -207,7 +207,7 @@ struct CopyTests {
     }
 
     @Test(arguments: [
-        (ScriptedSource.Condition.closing, "closed the connection"), (.silent, "in time"),
+        (ScriptedSource.Condition.closing, "closed the connection"), (.unresponsive, "in time"),
         (.refusingLogin, "no such user"),
     ])
     func `a source in trouble only delays the link, which says why`(

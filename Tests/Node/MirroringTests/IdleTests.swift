@@ -27,7 +27,7 @@ struct IdleTests {
         cluster.run(seconds: 20)
         #expect(cluster.status()?.lag == 0)
         #expect(try #require(cluster.status()?.lastContact) > contact + 18_000)
-        cluster.source.condition = .silent
+        cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
         #expect(cluster.status()?.lag == nil)
     }

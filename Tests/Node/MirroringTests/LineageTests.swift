@@ -99,10 +99,13 @@ struct LineageTests {
     @Test func `the lag is unknown while the source is silent or the mirror is stopped`() throws {
         let cluster = try mirrored()
         try cluster.eventually { cluster.status()?.lag == 0 }
-        cluster.source.condition = .silent
+        cluster.source.condition = .unresponsive
         cluster.run(seconds: 7)
-        let silent = try #require(cluster.status())
-        #expect(silent.lag == nil && silent.lastKnownLag == 0 && silent.lastContact != nil)
+        let unresponsive = try #require(cluster.status())
+        #expect(
+            unresponsive.lag == nil && unresponsive.lastKnownLag == 0
+                && unresponsive.lastContact != nil
+        )
         cluster.source.condition = .healthy
         try cluster.eventually { cluster.status()?.lag == 0 }
         cluster.state = .stopped

@@ -129,7 +129,7 @@ final class CountedActs: MetadataWriter, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private(set) var count: Int64 = 0
 
-    func write(_ command: MetadataCommand, for client: ClientIdentity?) -> MetadataAnswer {
+    func write(_ command: MetadataCommand, for client: ClientIdentity?) -> MetadataResult {
         count += 1
         return .act(count)
     }
@@ -165,7 +165,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
     private(set) var platform: SimulatedPlatform?
     private var mirrors: ShardMirrors?
     private var dispatcher: RaftDispatcher?
-    private var lives: UInt64 = 0
+    private var incarnations: UInt64 = 0
 
     init(_ id: UInt64, in cluster: MirrorCluster) {
         self.id = ReplicaID(id)
@@ -191,7 +191,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
 
     func start() throws {
         let platform = SimulatedPlatform(cluster.simulation, host: "node\(id)", files: disk)
-        (self.platform, lives) = (platform, lives + 1)
+        (self.platform, incarnations) = (platform, incarnations + 1)
         let recovered = RecoveredGroups(replica: id)
         let environment = try environment(on: platform, recovered)
         environment.deletionActs.connect(cluster.acts)
@@ -215,7 +215,8 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
         }
         try cluster.eventually { shard != nil }
         let manager = try #require(shard).manager
-        dispatcher = RaftDispatcher(managers: [manager], transport: self, incarnation: lives) { _ in
+        dispatcher = RaftDispatcher(managers: [manager], transport: self, incarnation: incarnations)
+        { _ in
             0
         }
         let voters = cluster.nodes.map(\.id)
@@ -226,7 +227,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
                 topicID: KafkaUUID(high: 5, low: group),
                 groupID: group,
                 configuration: cluster.configuration(of: topic),
-                beginning: .founder(voters: [1, 2, 3]),
+                beginning: .initialVoter(voters: [1, 2, 3]),
                 votedUpTo: Term(100),
                 recovered: recovered.has(group)
                     ? try recovered.storage(

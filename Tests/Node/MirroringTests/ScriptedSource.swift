@@ -28,7 +28,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         var reported: Range<Int64>?
     }
 
-    enum Condition { case healthy, closing, silent, refusingLogin }
+    enum Condition { case healthy, closing, unresponsive, refusingLogin }
 
     static let ids = ["a": KafkaUUID(high: 1, low: 1), "b": KafkaUUID(high: 2, low: 2)]
     private static let address = SocketAddress(host: "source", port: 9092)
@@ -90,7 +90,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         var frames = ResponseReader(capacity: 4096, limit: 1 << 20)
         while try await frames.receive(from: socket) {
             while let frame = try frames.next() {
-                if condition == .silent { continue }
+                if condition == .unresponsive { continue }
                 guard condition == .healthy else { return }
                 let api = try #require(APIKey(rawValue: frame.loadBigEndian(at: 0)))
                 let version: Int16 = frame.loadBigEndian(at: 2)
@@ -167,12 +167,12 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
             + request.forgottenTopicsData.map { ($0.topic, $0.topicId) }
         topics.removeAll { old in replaced.contains { $0 == (old.asked.topic, old.asked.topicId) } }
         topics += request.topics.map { Fetched(asked: $0) }
-        if topics.allSatisfy({ answer($0.asked).partitions[0].records?.isEmpty == true }) {
+        if topics.allSatisfy({ respond($0.asked).partitions[0].records?.isEmpty == true }) {
             await platform.loops[0].sleep(nanoseconds: .milliseconds(Int64(request.maxWaitMs)))
         }
         if isIncremental { response.throttleTimeMs = throttleMilliseconds }
         for index in topics.indices where response.throttleTimeMs == 0 {
-            let topic = answer(topics[index].asked)
+            let topic = respond(topics[index].asked)
             let data = topic.partitions[0]
             let offsets = min(data.logStartOffset, data.highWatermark)..<data.highWatermark
             let hasNews =
@@ -189,7 +189,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         return response
     }
 
-    private func answer(_ asked: FetchRequest.FetchTopic) -> FetchResponse.FetchableTopicResponse {
+    private func respond(_ asked: FetchRequest.FetchTopic) -> FetchResponse.FetchableTopicResponse {
         var topic = FetchResponse.FetchableTopicResponse()
         let log = logs[asked.topic] ?? logs.values.first { $0.id == asked.topicId }
         (topic.topic, topic.topicId) = (asked.topic, asked.topicId)

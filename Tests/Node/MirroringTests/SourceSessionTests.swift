@@ -72,14 +72,14 @@ struct SourceSessionTests {
     func `a session that is lost or refreshed begins again`(isLost: Bool) {
         var session = SourceSession(newestVersion: 13)
         _ = session.request([at(0, 0)], maxBytes: 100)
-        var answer = response(session: 77)
+        var reply = response(session: 77)
         if isLost {
-            answer.errorCode = ErrorCode.fetchSessionIdNotFound.rawValue
+            reply.errorCode = ErrorCode.fetchSessionIdNotFound.rawValue
         } else {
             session.refresh(at(0, 0).partition)
         }
-        let answers = session.take(answer)
-        #expect((answers == nil) == isLost)
+        let responses = session.take(reply)
+        #expect((responses == nil) == isLost)
         let request = session.request([at(0, 0)], maxBytes: 100)
         #expect(request.sessionEpoch == 0 && named(in: request) == [0])
     }
@@ -87,23 +87,23 @@ struct SourceSessionTests {
     @Test func `a partition that was not asked for, or comes twice, is ignored`() {
         var session = SourceSession(newestVersion: 13)
         _ = session.request([at(0, 4)], maxBytes: 100)
-        let answers = session.take(response(session: 0, [0, 9, 0]))
-        #expect(answers?.map(\.position) == [at(0, 4)])
+        let responses = session.take(response(session: 0, [0, 9, 0]))
+        #expect(responses?.map(\.position) == [at(0, 4)])
     }
 
     @Test func `only a partition that an incremental response leaves out counts as unchanged`() {
         var session = SourceSession(newestVersion: 13)
-        func unchanged(after answer: FetchResponse) -> [Int32] {
+        func unchanged(after reply: FetchResponse) -> [Int32] {
             _ = session.request([at(0, 0), at(1, 0)], maxBytes: 100)
-            _ = session.take(answer)
+            _ = session.take(reply)
             return [0, 1, 2].filter { session.isUnchanged(at($0, 0)) }
         }
         var (failed, throttled) = (response(session: 77, [0]), response(session: 77))
         failed.responses[0].partitions[0].errorCode = ErrorCode.offsetOutOfRange.rawValue
         throttled.throttleTimeMs = 5
         // The first response is a full one, and the last ends the session.
-        let answers = [response(session: 77), failed, response(session: 77), throttled]
-        let found = (answers + [response(session: 0)]).map(unchanged)
+        let responses = [response(session: 77), failed, response(session: 77), throttled]
+        let found = (responses + [response(session: 0)]).map(unchanged)
         #expect(found == [[], [1], [0, 1], [], []])
     }
 

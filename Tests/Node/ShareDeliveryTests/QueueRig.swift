@@ -13,7 +13,7 @@ struct QueueRig {
     var aborted: [AbortedTransaction] = []
     var progress = ShareProgress(stateEpoch: 1, start: 0)
     var queue: ShareQueue
-    var now = Moment(wall: 1_000_000, monotonic: 0)
+    var now = ClockReading(wall: 1_000_000, monotonic: 0)
     var compactedEnd: Int64 = 0
     private(set) var end: Int64 = 0
     /// The offsets that all reads have covered.
@@ -153,7 +153,7 @@ struct QueueRig {
     }
 
     mutating func advance(_ milliseconds: Int64) {
-        now = Moment(wall: now.wall + milliseconds, monotonic: now.monotonic + milliseconds)
+        now = ClockReading(wall: now.wall + milliseconds, monotonic: now.monotonic + milliseconds)
         queue.advance(to: now)
         commit()
     }

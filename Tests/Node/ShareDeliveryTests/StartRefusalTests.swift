@@ -22,12 +22,12 @@ import Testing
     }
 
     @Test func `a group that finds no room is reported with the remedy, while it asks`() throws {
-        let crowded = try #require(refusal(of: "new", among: 1_000))
-        let problem = try #require(crowded.problem(at: .seconds(2)))
-        #expect(problem.hasPrefix("share group \"new\" cannot start in jobs-3"))
-        #expect(problem.hasSuffix("it has 1000 share groups; delete unused ones"))
-        #expect(crowded.problem(at: .seconds(10)) == nil)
-        let full = try #require(refusal(of: "new", among: 1, memory: 0)?.problem(at: 0))
+        let evicted = try #require(refusal(of: "new", among: 1_000))
+        let failure = try #require(evicted.failure(at: .seconds(2)))
+        #expect(failure.hasPrefix("share group \"new\" cannot start in jobs-3"))
+        #expect(failure.hasSuffix("it has 1000 share groups; delete unused ones"))
+        #expect(evicted.failure(at: .seconds(10)) == nil)
+        let full = try #require(refusal(of: "new", among: 1, memory: 0)?.failure(at: 0))
         #expect(full.hasSuffix("raise memory.bytes"))
     }
 

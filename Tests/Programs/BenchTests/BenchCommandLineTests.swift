@@ -12,7 +12,7 @@ import Testing
         return settings
     }
 
-    private func problem(_ arguments: String...) -> String? {
+    private func failure(_ arguments: String...) -> String? {
         do {
             _ = try BenchCommandLine.parse(arguments)
             return nil
@@ -72,19 +72,19 @@ import Testing
         )
         #expect(read.mode == .metadata && read.clients == 8 && read.records == 10)
         #expect(read.replicationFactor == 3 && read.partitions == 1)
-        #expect(problem("metadata", "--clients", "0")?.contains("from 1 to 10000") == true)
-        #expect(problem("produce", "--clients", "8")?.contains("not for produce") == true)
-        #expect(problem("metadata", "--acks", "1")?.contains("not for metadata") == true)
+        #expect(failure("metadata", "--clients", "0")?.contains("from 1 to 10000") == true)
+        #expect(failure("produce", "--clients", "8")?.contains("not for produce") == true)
+        #expect(failure("metadata", "--acks", "1")?.contains("not for metadata") == true)
     }
 
     @Test func `the wire between nodes is measured without a broker`() throws {
         let raft = try settings("raft", "--groups", "100", "--idle", "--duration", "3", "--quiet")
         #expect(raft.groups == 100 && raft.isIdleWanted && !raft.isActiveWanted && raft.isQuiet)
         #expect(raft.effectiveDuration == 3_000_000_000)
-        #expect(problem("raft", "--groups", "0")?.contains("from 1 to 100000") == true)
+        #expect(failure("raft", "--groups", "0")?.contains("from 1 to 100000") == true)
         let read = try settings("raft-wire", "--json")
         #expect(read.mode == .raftWire && read.isJSON)
-        #expect(problem("raft-wire", "--topic", "t")?.contains("not for raft-wire") == true)
+        #expect(failure("raft-wire", "--topic", "t")?.contains("not for raft-wire") == true)
     }
 
     @Test func `a bare duration is seconds, and ten if nothing says when to stop`() throws {
@@ -117,28 +117,28 @@ import Testing
     }
 
     @Test func `what is wrong is said`() {
-        #expect(problem("produse") == "unknown command produse; did you mean produce?")
+        #expect(failure("produse") == "unknown command produse; did you mean produce?")
         #expect(
-            problem("produce", "--produces", "1")
+            failure("produce", "--produces", "1")
                 == "unknown flag --produces; did you mean --producers?"
         )
         #expect(
-            problem("consume", "--acks", "1")
+            failure("consume", "--acks", "1")
                 == "--acks is for produce, round-trip, not for consume"
         )
-        #expect(problem("produce", "--acks", "2") == "--acks is '2'; expected 0, 1 or all")
-        #expect(problem("produce", "--acks") == "--acks needs a value: --acks 0|1|all")
-        #expect(problem("produce", "--json=yes") == "--json takes no value")
-        #expect(problem("produce", "--compression", "lzo")?.contains("lz4 or zstd") == true)
-        #expect(problem("produce", "--compression=lz4", "--batch-bytes=65MiB") != nil)
-        #expect(problem("produce", "--delete-topics", "--keep-topics")?.contains("one of") == true)
-        #expect(problem("produce", "--retry-timeout", "2h")?.contains("0 to 1h") == true)
-        #expect(problem("limits", "--append-bytes", "5MiB") != nil)
-        #expect(problem("limits", "--only", "disk")?.contains("append or sync") == true)
-        #expect(problem("produce", "--idempotent", "--in-flight", "6") != nil)
-        #expect(problem("produce", "--idempotent", "--acks", "1") != nil)
-        #expect(problem("round-trip", "--record-bytes", "15") != nil)
-        #expect(problem() != nil)
+        #expect(failure("produce", "--acks", "2") == "--acks is '2'; expected 0, 1 or all")
+        #expect(failure("produce", "--acks") == "--acks needs a value: --acks 0|1|all")
+        #expect(failure("produce", "--json=yes") == "--json takes no value")
+        #expect(failure("produce", "--compression", "lzo")?.contains("lz4 or zstd") == true)
+        #expect(failure("produce", "--compression=lz4", "--batch-bytes=65MiB") != nil)
+        #expect(failure("produce", "--delete-topics", "--keep-topics")?.contains("one of") == true)
+        #expect(failure("produce", "--retry-timeout", "2h")?.contains("0 to 1h") == true)
+        #expect(failure("limits", "--append-bytes", "5MiB") != nil)
+        #expect(failure("limits", "--only", "disk")?.contains("append or sync") == true)
+        #expect(failure("produce", "--idempotent", "--in-flight", "6") != nil)
+        #expect(failure("produce", "--idempotent", "--acks", "1") != nil)
+        #expect(failure("round-trip", "--record-bytes", "15") != nil)
+        #expect(failure() != nil)
     }
 
     @Test(arguments: BenchMode.allCases)

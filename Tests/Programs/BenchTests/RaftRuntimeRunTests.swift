@@ -23,7 +23,7 @@ import Testing
         let figures = try await measure(idle: true, active: false)
         #expect(figures.active == nil)
         let idle = try #require(figures.idle)
-        #expect(idle.awake == 0)
+        #expect(idle.active == 0)
         // Six a tick, at most one tick more than fits into the time.
         let ticks = Int(idle.seconds * 1e3) / 50 + 1
         #expect((1...6 * ticks).contains(idle.wire.frames))

@@ -13,12 +13,12 @@ struct OtherToolsTests {
                 let words = quoted.split(separator: " ").map(String.init)
                 let isWhole = words.first == "chronik"
                 let line = isWhole ? Array(words.dropFirst()) : hint.scope + words
-                for problem in program.read(line).problems {
-                    switch problem {
+                for failure in program.read(line).errors {
+                    switch failure {
                     // Placeholders stand for the values.
                     case .invalidValue, .missingArgument: break
                     case .missingCommand: #expect(!isWhole, "\(quoted)")
-                    default: Issue.record("\(quoted): \(problem)")
+                    default: Issue.record("\(quoted): \(failure)")
                     }
                 }
             }

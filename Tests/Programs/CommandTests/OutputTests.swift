@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test func `progress is drawn only on a terminal, fits it, and makes way for other output`() {
-        let (pipe, screen) = (RecordingTerminal(), RecordingTerminal(answer: ""))
+        let (pipe, screen) = (RecordingTerminal(), RecordingTerminal(reply: ""))
         for terminal in [pipe, screen] {
             let output = Output(format: .table, terminal: terminal)
             for _ in 1...2 { output.progress("\u{1B} and much more", done: 1, of: 2) }
@@ -90,8 +90,8 @@ import Testing
     }
 
     @Test(arguments: [("y", true), (" YES ", true), ("", nil), ("yep", nil)] as [(String, Bool?)])
-    func `only yes is yes`(answer: String, result: Bool?) async throws {
-        let terminal = RecordingTerminal(answer: answer)
+    func `only yes is yes`(reply: String, result: Bool?) async throws {
+        let terminal = RecordingTerminal(reply: reply)
         #expect(try await confirm([], on: terminal) == result)
         #expect(terminal.text(of: .error) == "Delete it.\nTOPIC\na\nProceed? [y/N] ")
     }

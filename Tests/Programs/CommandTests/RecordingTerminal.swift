@@ -4,12 +4,12 @@ import Synchronization
 
 /// Keeps what is written; with an answer, it is a terminal of 40 columns.
 final class RecordingTerminal: Terminal {
-    private let answer: String?
+    private let reply: String?
     private let written = Mutex<[OutputStream: [UInt8]]>([:])
 
-    init(answer: String? = nil) { self.answer = answer }
+    init(reply: String? = nil) { self.reply = reply }
 
-    var isInteractive: Bool { answer != nil }
+    var isInteractive: Bool { reply != nil }
 
     func columns(of stream: OutputStream) -> Int? { isInteractive ? 40 : nil }
 
@@ -17,7 +17,7 @@ final class RecordingTerminal: Terminal {
         written.withLock { $0[stream, default: []] += bytes }
     }
 
-    func readLine() -> String? { answer }
+    func readLine() -> String? { reply }
 
     func text(of stream: OutputStream) -> String {
         String(decoding: written.withLock { $0[stream] ?? [] }, as: UTF8.self)

@@ -7,14 +7,14 @@ enum CodecLines {
     static func serve() {
         while let line = readLine() {
             let words = line.split(separator: " ", omittingEmptySubsequences: false)
-            let answer = words.count == 2 ? answer(String(words[0]), words[1]) : nil
-            print(answer ?? "error")
+            let response = words.count == 2 ? respond(String(words[0]), words[1]) : nil
+            print(response ?? "error")
             // Whoever asks waits for the line.
             fflush(nil)
         }
     }
 
-    private static func answer(_ name: String, _ hexadecimal: Substring) -> String? {
+    private static func respond(_ name: String, _ hexadecimal: Substring) -> String? {
         let digits = hexadecimal.utf8.compactMap { digit(Int($0)) }
         guard digits.count == hexadecimal.utf8.count, digits.count % 2 == 0 else { return nil }
         let bytes = stride(from: 0, to: digits.count, by: 2).map { place in

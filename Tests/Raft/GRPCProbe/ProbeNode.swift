@@ -30,7 +30,7 @@ package final class ProbeNode: @unchecked Sendable {
     package let groups: [ProbeGroup]
     package let members: [UInt64]
     package let transport: GRPCTransport
-    package let answers: CallAnswers
+    package let responses: CallResponses
     package let server: GRPCServer
     package let service: RaftService
     package let loop: EventLoop
@@ -64,7 +64,7 @@ package final class ProbeNode: @unchecked Sendable {
             incarnation: incarnation
         )
         transport = GRPCTransport(identity: identity, loop: loop)
-        answers = CallAnswers(over: transport)
+        responses = CallResponses(over: transport)
         manager = RaftReplicaManager(
             loop: loop,
             wal: wal,
@@ -72,11 +72,11 @@ package final class ProbeNode: @unchecked Sendable {
             replicaID: self.id,
             generator: platform.makeGenerator(),
             config: config,
-            transport: answers
+            transport: responses
         )
         dispatcher = RaftDispatcher(
             managers: [manager],
-            transport: answers,
+            transport: responses,
             incarnation: incarnation,
             placement: { _ in 0 }
         )
@@ -88,7 +88,7 @@ package final class ProbeNode: @unchecked Sendable {
                 members: members,
                 groups: groups
             ),
-            answers: answers,
+            responses: responses,
             delegate: dispatcher,
             loops: [loop]
         )
@@ -157,7 +157,7 @@ package final class ProbeNode: @unchecked Sendable {
 
     /// Ends what has threads; the loop lives on.
     package func stop() {
-        dispatcher.fallSilent()
+        dispatcher.quiesce()
         server.stop()
         transport.stop()
         try? files.removeTree(directory)

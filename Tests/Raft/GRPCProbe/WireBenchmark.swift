@@ -81,7 +81,7 @@ private final class Pair: Sendable {
                     members: [1, 2],
                     groups: []
                 ),
-                answers: CallAnswers(over: transports[place]),
+                responses: CallResponses(over: transports[place]),
                 delegate: delegates[place],
                 loops: [platform.loops[place]]
             )
@@ -139,7 +139,7 @@ private final class Asking: RaftTransportDelegate, @unchecked Sendable {
     private let clock: any Clock
     private var message = RaftPayload.empty
     private var unsent = 0
-    private var unanswered = 0
+    private var outstanding = 0
     private var began: Int64 = 0
     private var sentAt: [UInt64: Int64] = [:]
     private var latencies: [Int64] = []
@@ -153,7 +153,7 @@ private final class Asking: RaftTransportDelegate, @unchecked Sendable {
 
     func begin(_ bytes: Int, total: Int, inFlight: Int, _ done: @escaping (Measured) -> Void) {
         message = RaftPayload(copying: [UInt8](repeating: 7, count: bytes))
-        (unsent, unanswered, latencies) = (total, total, [])
+        (unsent, outstanding, latencies) = (total, total, [])
         self.done = done
         began = clock.monotonicNanoseconds
         for _ in 0..<inFlight { ask() }
@@ -179,10 +179,10 @@ private final class Asking: RaftTransportDelegate, @unchecked Sendable {
         for message in messages {
             guard let sent = sentAt.removeValue(forKey: message.group) else { continue }
             latencies.append(now - sent)
-            unanswered -= 1
+            outstanding -= 1
             ask()
         }
-        if unanswered == 0 {
+        if outstanding == 0 {
             let done = done
             self.done = nil
             done?((now - began, latencies))

@@ -124,13 +124,15 @@ import Testing
         transport.start(delegate: sink)
         let peer = ReplicaID(1)
         transport.setPeers([peer: SocketAddress(host: "127.0.0.1", port: port)])
-        let beat = PeerFrame.beat(NodeBeat(sequence: 1, answered: 0, incarnation: 1))
-        transport.send(beat, to: peer)
+        let heartbeat = PeerFrame.heartbeat(
+            NodeHeartbeat(sequence: 1, acknowledged: 0, incarnation: 1)
+        )
+        transport.send(heartbeat, to: peer)
         while sink.unreachable.isEmpty { await Task.yield() }
         #expect(sink.unreachable.allSatisfy { $0 == peer })
         let (second, _) = try serve(sink, port: port)
         while sink.flat(.liveness).isEmpty {
-            transport.send(beat, to: peer)
+            transport.send(heartbeat, to: peer)
             await Task.yield()
         }
         transport.stop()
@@ -148,20 +150,22 @@ import Testing
         transport.start(delegate: sink)
         let peer = ReplicaID(1)
         transport.setPeers([peer: SocketAddress(host: "127.0.0.1", port: port)])
-        let beat = PeerFrame.beat(NodeBeat(sequence: 1, answered: 0, incarnation: 1))
+        let heartbeat = PeerFrame.heartbeat(
+            NodeHeartbeat(sequence: 1, acknowledged: 0, incarnation: 1)
+        )
         for _ in 0..<3 {
             let known = sink.unreachable.count
-            transport.send(beat, to: peer)
+            transport.send(heartbeat, to: peer)
             while sink.unreachable.count == known { await Task.yield() }
         }
         let (second, _) = try serve(sink, port: port)
         let dropped = transport.droppedFrames
         transport.peerIsAlive(peer)
-        transport.send(beat, to: peer)
+        transport.send(heartbeat, to: peer)
         while sink.flat(.liveness).isEmpty, transport.droppedFrames == dropped {
             await Task.yield()
         }
-        #expect(sink.flat(.liveness) == [beat] && transport.droppedFrames == dropped)
+        #expect(sink.flat(.liveness) == [heartbeat] && transport.droppedFrames == dropped)
         transport.stop()
         second.stop()
     }
@@ -183,11 +187,13 @@ import Testing
         transport.start(delegate: sink)
         let peer = ReplicaID(1)
         transport.setPeers([peer: SocketAddress(host: "127.0.0.1", port: port)])
-        let beat = PeerFrame.beat(NodeBeat(sequence: 1, answered: 0, incarnation: 1))
-        transport.send(beat, to: peer)
+        let heartbeat = PeerFrame.heartbeat(
+            NodeHeartbeat(sequence: 1, acknowledged: 0, incarnation: 1)
+        )
+        transport.send(heartbeat, to: peer)
         while refusals.withLock({ $0.isEmpty }) { await Task.yield() }
         let dropped = transport.droppedFrames
-        for _ in 0..<100 { transport.send(beat, to: peer) }
+        for _ in 0..<100 { transport.send(heartbeat, to: peer) }
         #expect(transport.droppedFrames == dropped + 100)
         let reason = RaftCallError.wrongCluster(theirs: "another", ours: ProbeNode.cluster)
         #expect(refusals.withLock { $0 } == [reason] && sink.flat(.liveness).isEmpty)
@@ -212,10 +218,10 @@ import Testing
         transport.start(delegate: sink)
         let peer = ReplicaID(1)
         // It takes connections and never says a word on them.
-        let silent = try await on(Self.platform.loops[0]) {
+        let unresponsive = try await on(Self.platform.loops[0]) {
             try Self.platform.loops[0].listen(SocketAddress(host: "127.0.0.1", port: 0))
         }
-        let port = try await on(Self.platform.loops[0]) { silent.address.port }
+        let port = try await on(Self.platform.loops[0]) { unresponsive.address.port }
         transport.setPeers([peer: SocketAddress(host: "127.0.0.1", port: port)])
         let content = [UInt8](repeating: 1, count: 9_000)
         let message = Message(
@@ -229,7 +235,7 @@ import Testing
         #expect(transport.droppedFrames >= 80)
         while sink.unreachable.isEmpty { await Task.yield() }
         transport.stop()
-        try await on(Self.platform.loops[0]) { silent.close() }
+        try await on(Self.platform.loops[0]) { unresponsive.close() }
     }
 
     @Test(.timeLimit(.minutes(10)))
@@ -250,7 +256,7 @@ import Testing
             membership: Membership(voters: [1, 2].map { ReplicaID($0) })
         )
         var offset = 0
-        let answer = try await client.installSnapshot(
+        let response = try await client.installSnapshot(
             CallHeader(clusterID: ProbeNode.cluster, from: 2),
             GroupRoute(topic: "orders", partition: 1),
             term: Term(4),
@@ -270,7 +276,7 @@ import Testing
                 isLast: offset + piece.count == content.count
             )
         }
-        #expect(answer.installed?.index == LogIndex(50) && answer.term == 4)
+        #expect(response.installed?.index == LogIndex(50) && response.term == 4)
         #expect(try await on(node.loop) { node.states[9]?.values } == ["key": "value"])
         node.stop()
     }
@@ -307,7 +313,7 @@ import Testing
         node.stop()
         let error = await failure.value
         switch error {
-        case .raft(.stopped), .unreachable, .cancelled, .noAnswer: break
+        case .raft(.stopped), .unreachable, .cancelled, .noResponse: break
         default: Issue.record("\(String(describing: error))")
         }
     }
@@ -326,7 +332,7 @@ import Testing
         let service = RaftService(
             identity: Self.identity(1),
             handler: Strangers(),
-            answers: CallAnswers(over: NoWire()),
+            responses: CallResponses(over: NoWire()),
             delegate: sink,
             metrics: metrics,
             loops: [Self.platform.loops[0]]

@@ -64,8 +64,8 @@ final class RaftServiceClient: Sendable {
         next: () async -> SnapshotChunk?
     ) async throws(RaftCallError) -> InstallSnapshotResponse {
         let call = channel.open(.installSnapshot, within: nanoseconds)
-        let answer = Promise<ByteSlice>()
-        call.begin { answer.keep($0) }
+        let response = PendingResponse<ByteSlice>()
+        call.begin { response.keep($0) }
         var request = InstallSnapshotRequest()
         request.header = header
         request.route = route
@@ -81,24 +81,24 @@ final class RaftServiceClient: Sendable {
             request = InstallSnapshotRequest()
         }
         call.halfClose()
-        return try decode(try await answer.value())
+        return try decode(try await response.value())
     }
 
-    private func call<Request: ProtobufMessage, Answer: ProtobufMessage>(
+    private func call<Request: ProtobufMessage, HandlerResponse: ProtobufMessage>(
         _ method: RaftService.Method,
         _ request: Request,
         within nanoseconds: Int64
-    ) async throws(RaftCallError) -> Answer {
-        let answer = Promise<ByteSlice>()
-        channel.call(method, request.encoded(), within: nanoseconds) { answer.keep($0) }
-        return try decode(try await answer.value())
+    ) async throws(RaftCallError) -> HandlerResponse {
+        let response = PendingResponse<ByteSlice>()
+        channel.call(method, request.encoded(), within: nanoseconds) { response.keep($0) }
+        return try decode(try await response.value())
     }
 
-    private func decode<Answer: ProtobufMessage>(
+    private func decode<HandlerResponse: ProtobufMessage>(
         _ bytes: ByteSlice
-    ) throws(RaftCallError) -> Answer {
+    ) throws(RaftCallError) -> HandlerResponse {
         do throws(ProtobufError) {
-            return try Answer(protobuf: bytes)
+            return try HandlerResponse(protobuf: bytes)
         } catch {
             throw .malformed("the answer of the node called: \(error)")
         }

@@ -32,7 +32,10 @@ struct RandomFrames {
     mutating func frame() -> PeerFrame {
         switch number(6) {
         case 0: .messages((0...number(4)).map { _ in message() })
-        case 1: .beat(NodeBeat(sequence: value(), answered: value(), incarnation: value()))
+        case 1:
+            .heartbeat(
+                NodeHeartbeat(sequence: value(), acknowledged: value(), incarnation: value())
+            )
         case 2:
             .snapshotChunk(
                 SnapshotChunk(
@@ -48,10 +51,10 @@ struct RandomFrames {
         case 3:
             .call(PeerCall(id: value(), operation: UInt8(number(256)), payload: slice()))
         case 4:
-            .answer(PeerAnswer(id: value(), isRefused: number(2) == 0, payload: slice()))
+            .response(PeerResponse(id: value(), isRefused: number(2) == 0, payload: slice()))
         default:
-            .snapshotAnswer(
-                SnapshotAnswer(
+            .snapshotResponse(
+                SnapshotResponse(
                     group: value(),
                     index: LogIndex(value()),
                     term: Term(value()),

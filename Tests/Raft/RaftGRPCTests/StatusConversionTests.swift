@@ -31,7 +31,7 @@ import Testing
             .unknownNode(0), .unknownNode(9), .duplicateNode(1),
             .oldIncarnation(node: 2, theirs: 10, latest: 20), .unknownPartition("orders-3"),
             .staleGroup(asked: 5, current: 6), .malformed("bytes"), .tooLarge("message"),
-            .tooManyCalls(limit: 12), .noAnswer("group 1"), .notSupported("method"),
+            .tooManyCalls(limit: 12), .noResponse("group 1"), .notSupported("method"),
             .deadlineExceeded, .cancelled, .unreachable("nobody there"),
             .status(code: StatusCode.internal.rawValue, text: "anything"),
         ]

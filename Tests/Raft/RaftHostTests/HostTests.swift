@@ -263,13 +263,15 @@ import Testing
             ByteSlice(entry.payload) != .set("later", "version")
         }
 
-        func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice { throw Problem() }
-
-        func restore(_ snapshot: ByteSlice, lastIndex: LogIndex, lastTerm: Term) throws {
-            throw Problem()
+        func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice {
+            throw RouteError()
         }
 
-        private struct Problem: Error {}
+        func restore(_ snapshot: ByteSlice, lastIndex: LogIndex, lastTerm: Term) throws {
+            throw RouteError()
+        }
+
+        private struct RouteError: Error {}
     }
 
     @Test func `a command of a later version ends the replica, and is not passed over`()

@@ -195,11 +195,11 @@ import Testing
 
     @Test func `the log is compacted at half of its limit, counting earlier lives`() async throws {
         let value = String(repeating: "v", count: 10 << 10)
-        for life in 1...2 {
+        for incarnation in 1...2 {
             let host = try await openHost()
-            let group = try await life == 1 ? create(on: host) : open(on: host)
+            let group = try await incarnation == 1 ? create(on: host) : open(on: host)
             for _ in 0..<4 { _ = try await group.propose(.set("a", value)) }
-            if life == 1 {
+            if incarnation == 1 {
                 #expect(await group.info.firstIndex == LogIndex(2))
             } else {
                 try await wait { await group.info.firstIndex > LogIndex(2) }

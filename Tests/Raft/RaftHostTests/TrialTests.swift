@@ -51,7 +51,7 @@ import Testing
 /// What state machines get wrong.
 enum Flaw: CaseIterable, Sendable {
     /// Answers depend on something that is not in the entry.
-    case answersByChance
+    case respondsAtRandom
     case statesByChance
     case forgetsInSnapshot
     case standsStill
@@ -75,8 +75,8 @@ final class FlawedMachine: StateMachine {
     }
 
     func apply(_ entry: RaftEntry) -> ByteSlice {
-        let answer = map.apply(entry)
-        return flaw == .answersByChance ? ByteSlice("\(chance)") : answer
+        let response = map.apply(entry)
+        return flaw == .respondsAtRandom ? ByteSlice("\(chance)") : response
     }
 
     func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice {

@@ -102,18 +102,18 @@ import Testing
         expected: Int
     ) {
         var window = SnapshotWindow(from: 0)
-        var answers: [(end: UInt64, time: Int64)] = []
+        var responses: [(end: UInt64, time: Int64)] = []
         var (now, most) = (Int64(0), 0)
         for _ in 0..<100 {
             while window.takesChunk(isPipelined: true) {
                 window.sent(1 << 20, isLast: false, now: now)
-                let begin = max(now + .milliseconds(20), answers.last?.time ?? 0)
-                answers.append((window.next, begin + .milliseconds(writeMilliseconds)))
+                let begin = max(now + .milliseconds(20), responses.last?.time ?? 0)
+                responses.append((window.next, begin + .milliseconds(writeMilliseconds)))
             }
-            most = max(most, answers.count)
-            let answer = answers.removeFirst()
-            now = answer.time
-            window.acknowledged(answer.end, now: now)
+            most = max(most, responses.count)
+            let response = responses.removeFirst()
+            now = response.time
+            window.acknowledged(response.end, now: now)
         }
         #expect(most == expected)
     }

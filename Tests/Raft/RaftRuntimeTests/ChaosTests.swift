@@ -18,8 +18,8 @@ import Testing
         var (acknowledged, reads, crashes) = (0, 0, 0)
         for seed in tenth * Self.seeds / 10..<(tenth + 1) * Self.seeds / 10 {
             let chaos = try Chaos(seed: UInt64(seed + Self.firstSeed))
-            let problems = try chaos.run(steps: 80)
-            #expect(problems.isEmpty, "seed \(seed + Self.firstSeed): \(problems.prefix(5))")
+            let errors = try chaos.run(steps: 80)
+            #expect(errors.isEmpty, "seed \(seed + Self.firstSeed): \(errors.prefix(5))")
             acknowledged += chaos.acknowledged
             reads += chaos.reads
             crashes += chaos.crashes

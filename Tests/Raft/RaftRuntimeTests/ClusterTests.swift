@@ -32,8 +32,8 @@ import Testing
         #expect(cluster.run(2_000) { cluster.isWhole() })
         let keepingUp = { leader.replica()?.status.followersThatKeepUp.count }
         #expect(!cluster.run(5_000) { keepingUp() != 2 })
-        let silent = cluster.followers()[0].id
-        cluster.wire.passes = { _, from in from != silent }
+        let quiesced = cluster.followers()[0].id
+        cluster.wire.passes = { _, from in from != quiesced }
         #expect(cluster.run(5_000) { keepingUp() == 1 })
         #expect(leader.replica()?.isReadyLeader == true)
     }
@@ -158,10 +158,10 @@ import Testing
         _ = try cluster.leader(2)
         try cluster.write(1, "a", "1")
         leader.disk.failure = { operation, _ in operation == .sync ? .inputOutput : nil }
-        var answer: Result<ByteSlice, RaftError>?
-        leader.propose(1, "b", "2") { answer = $0 }
-        #expect(cluster.run(300) { answer != nil })
-        if case .success = answer { Issue.record("acknowledged without a sync") }
+        var response: Result<ByteSlice, RaftError>?
+        leader.propose(1, "b", "2") { response = $0 }
+        #expect(cluster.run(300) { response != nil })
+        if case .success = response { Issue.record("acknowledged without a sync") }
         let start = cluster.simulation.clock.now
         #expect(cluster.run(1_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         // Its successor was told, and waits for no timeout.
@@ -206,15 +206,15 @@ import Testing
         let leader = try cluster.leader()
         cluster.run(500)
         cluster.wire.isolate(leader.id, from: cluster.members)
-        var answers: [Result<LogIndex, RaftError>] = []
-        try leader.on { $0?.readIndex { answers.append($0) } }
-        #expect(answers.count == 1)
+        var responses: [Result<LogIndex, RaftError>] = []
+        try leader.on { $0?.readIndex { responses.append($0) } }
+        #expect(responses.count == 1)
         #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         try cluster.write(1, "a", "1")
-        try leader.on { $0?.readIndex { answers.append($0) } }
+        try leader.on { $0?.readIndex { responses.append($0) } }
         cluster.run(7_000)
-        #expect(answers.count == 2)
-        if case .success = answers.last { Issue.record("a stale read") }
+        #expect(responses.count == 2)
+        if case .success = responses.last { Issue.record("a stale read") }
     }
 
     @Test func `a leader that was cut off answers no reads`() throws {
@@ -222,13 +222,13 @@ import Testing
         try cluster.createGroup()
         let leader = try cluster.leader()
         cluster.wire.isolate(leader.id, from: cluster.members)
-        var answer: Result<LogIndex, RaftError>?
-        try leader.on { $0?.readIndex { answer = $0 } }
+        var response: Result<LogIndex, RaftError>?
+        try leader.on { $0?.readIndex { response = $0 } }
         #expect(cluster.run(3_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
-        #expect(answer == nil)
+        #expect(response == nil)
         #expect(cluster.run(1_000) { leader.replica()?.info.isLeader == false })
-        #expect(cluster.run(6_000) { answer != nil })
-        #expect(answer == .failure(.timedOut))
+        #expect(cluster.run(6_000) { response != nil })
+        #expect(response == .failure(.timedOut))
     }
 
     // MARK: Snapshots
@@ -384,7 +384,7 @@ import Testing
         let cluster = try Cluster()
         try cluster.createGroup()
         let (leader, gone) = (try cluster.leader(), cluster.followers()[0])
-        let answers = Box<[String]>([])
+        let responses = Box<[String]>([])
         let isChanged = Box(false)
         try leader.on { found in
             let replica = try #require(found)
@@ -392,8 +392,8 @@ import Testing
                 for number in 0..<4 where membership.isJoint {
                     let command = MemoryStateMachine.Command.set(key: "a", value: "\(number)")
                     replica.propose(RaftPayload(command.encoded)) { result in
-                        let answer = (try? result.get().array) ?? Array("none".utf8)
-                        answers.value.append(String(decoding: answer, as: UTF8.self))
+                        let response = (try? result.get().array) ?? Array("none".utf8)
+                        responses.value.append(String(decoding: response, as: UTF8.self))
                     }
                 }
             }
@@ -403,8 +403,8 @@ import Testing
                 isChanged.value = true
             }
         }
-        #expect(cluster.run(3_000) { answers.value.count == 4 && isChanged.value })
-        #expect(answers.value == ["", "0", "1", "2"])
+        #expect(cluster.run(3_000) { responses.value.count == 4 && isChanged.value })
+        #expect(responses.value == ["", "0", "1", "2"])
     }
 
     @Test func `one replica takes another's place in one joint change`() throws {

@@ -105,7 +105,7 @@ import Testing
         try follower.replica.endStoreWrite(stored)
         // It dies before the turn that would write them.
         try follower.crash()
-        #expect(follower.life.found == ["state through 0"])
+        #expect(follower.incarnation.found == ["state through 0"])
         #expect(follower.storage.hardState.commit == .zero)
     }
 
@@ -117,7 +117,7 @@ import Testing
         #expect(replica.beginStoreWrite() == nil)
         machine.settle()
         try follower.crash()
-        #expect(follower.life.found == ["state through 0", "groupRemoved 0@2"])
+        #expect(follower.incarnation.found == ["state through 0", "groupRemoved 0@2"])
     }
 
     @Test func `a replica that fails in the queue still writes what it has staged`() throws {
@@ -133,8 +133,8 @@ import Testing
         try follower.append(large(1))
         try follower.write()
         try follower.append(large(2))
-        var room = Int.max
-        try follower.replica.moveEntries(outOfFilesBelow: .max, within: &room)
+        var freeSpace = Int.max
+        try follower.replica.moveEntries(outOfFilesBelow: .max, within: &freeSpace)
         #expect(try follower.beginWrite() == nil)
         machine.settle()
         #expect(store.offers == [200, 200] && follower.acknowledged == [1, 2])
@@ -263,7 +263,7 @@ import Testing
         try follower.write()
         try follower.crash()
         Task(executorPreference: machine.loop) { [follower] in
-            let (wal, machine) = (follower.life.wal, follower.machine)
+            let (wal, machine) = (follower.incarnation.wal, follower.machine)
             _ = await follower.storage.writeAgain(
                 in: wal,
                 on: machine.loop,

@@ -233,13 +233,13 @@ import WriteAheadLog
         var storages = (1...20).map {
             WALRaftStorage(group: UInt64($0), membership: Self.membership)
         }
-        for life in 1...5 as ClosedRange<UInt64> {
+        for incarnation in 1...5 as ClosedRange<UInt64> {
             for storage in storages {
                 let next = storage.lastIndex.rawValue + 1
-                storage.append(Self.entries(next...next + storage.group, term: life))
+                storage.append(Self.entries(next...next + storage.group, term: incarnation))
                 storage.setHardState(
                     HardState(
-                        term: Term(life),
+                        term: Term(incarnation),
                         vote: ReplicaID(1 + storage.group % 3),
                         commit: storage.lastIndex
                     )
@@ -248,7 +248,7 @@ import WriteAheadLog
             }
             // What was not durable is not waited for.
             let lost = WALRaftStorage(group: 99, membership: Self.membership)
-            lost.append(Self.entries(1...1, term: life))
+            lost.append(Self.entries(1...1, term: incarnation))
             let before = storages
             try machine.restart()
             #expect(machine.node.found[99] == nil)
@@ -257,8 +257,8 @@ import WriteAheadLog
                 #expect(new.lastIndex == old.lastIndex && new.hardState == old.hardState)
                 #expect(new.base == old.base)
                 let texts = Self.texts(try machine.node.entries(new))
-                #expect(texts.count == Int(life) * (Int(new.group) + 1))
-                #expect(texts.last == "\(life)/\(new.lastIndex)")
+                #expect(texts.count == Int(incarnation) * (Int(new.group) + 1))
+                #expect(texts.last == "\(incarnation)/\(new.lastIndex)")
             }
         }
     }

@@ -25,8 +25,8 @@ import Testing
 
     @Test func apply_entry() {
         let machine = MemoryStateMachine()
-        let answer = machine.apply(Self.entry(1, .set(key: "a", value: "1")))
-        #expect(answer.isEmpty)
+        let response = machine.apply(Self.entry(1, .set(key: "a", value: "1")))
+        #expect(response.isEmpty)
         #expect(machine.values == ["a": "1"] && machine.lastApplied == LogIndex(1))
     }
 
@@ -109,11 +109,11 @@ import Testing
         let replicas = try Replicas()
         let machine = MemoryStateMachine()
         let replica = try replicas.start(1, machine)
-        var answer: Result<ByteSlice, RaftError>?
-        replica.propose(Self.payload("a")) { answer = $0 }
-        #expect(answer == nil && machine.values.isEmpty)
+        var response: Result<ByteSlice, RaftError>?
+        replica.propose(Self.payload("a")) { response = $0 }
+        #expect(response == nil && machine.values.isEmpty)
         replicas.machine.settle()
-        #expect(answer == .success(ByteSlice()) && machine.values == ["a": "v"])
+        #expect(response == .success(ByteSlice()) && machine.values == ["a": "v"])
     }
 
     @Test func state_tracking() throws {

@@ -114,7 +114,7 @@ import WriteAheadLog
     }
 
     @Test func `what was asked too long ago, or too much, is forgotten`() {
-        var early = EarlyVotes(patience: 100)
+        var early = EarlyVotes(timeout: 100)
         func vote(from id: UInt64) -> Message {
             let request = Message.VoteRequest(lastIndex: LogIndex(1), lastTerm: Term(1))
             return Message(
@@ -132,9 +132,14 @@ import WriteAheadLog
         #expect(early.take(7, now: 101).isEmpty)
         for group in 0..<10_000 { early.keep(vote(from: 2), of: UInt64(group), now: 200) }
         #expect(early.take(1, now: 200).isEmpty && early.take(9_999, now: 200).count == 1)
-        let beat = Message.Heartbeat(commit: LogIndex(1))
+        let heartbeat = Message.Heartbeat(commit: LogIndex(1))
         early.keep(
-            Message(from: ReplicaID(2), to: ReplicaID(1), term: Term(2), body: .heartbeat(beat)),
+            Message(
+                from: ReplicaID(2),
+                to: ReplicaID(1),
+                term: Term(2),
+                body: .heartbeat(heartbeat)
+            ),
             of: 5,
             now: 200
         )
@@ -186,14 +191,14 @@ import WriteAheadLog
         )
         storage.setHardState(HardState(term: first, vote: nil, commit: LogIndex(1)))
         try node.create(1, membership, from: storage)
-        let beat = Message(
+        let heartbeat = Message(
             from: ReplicaID(2),
             to: node.id,
             term: Term(25),
             body: .heartbeat(.init(commit: LogIndex(9)))
         )
         let until = try node.on { replica in
-            replica?.step(beat)
+            replica?.step(heartbeat)
             return replica?.storage.abstention?.until
         }
         #expect(until == (isForGood ? .unreachable : Term(41)))
@@ -205,13 +210,13 @@ import WriteAheadLog
         let cluster = try Cluster()
         let node = cluster.nodes[0]
         try node.join(1, after: LogPosition(term: Term(20), index: LogIndex(9)))
-        let beat = Message(
+        let heartbeat = Message(
             from: ReplicaID(2),
             to: node.id,
             term: Term(20),
             body: .heartbeat(.init(commit: LogIndex(9)))
         )
-        try node.on { $0?.step(beat) }
+        try node.on { $0?.step(heartbeat) }
         #expect(node.lostEnds.isEmpty)
         #expect(try node.on { $0?.storage.abstention == nil })
         #expect(node.replica()?.info.term == Term(20))
@@ -282,7 +287,7 @@ import WriteAheadLog
         var hasEnded = false
         away.onSnapshotArrived = { replica in
             if hasFailed {
-                replica.storageFailed(ClusterProblem.notStarted("group 1"))
+                replica.storageFailed(ClusterError.notStarted("group 1"))
             } else {
                 replica.stop()
             }

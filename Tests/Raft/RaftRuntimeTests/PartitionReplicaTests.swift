@@ -45,18 +45,18 @@ import WriteAheadLog
 
     @Test func `leading begins once the term's own entry is applied`() throws {
         let replica = try replicas.start(5, leads: false)
-        var told: [String] = []
-        replica.script.onLeadership = { told.append("\($0) \($1)") }
+        var reported: [String] = []
+        replica.script.onLeadership = { reported.append("\($0) \($1)") }
         #expect(error { try replica.propose(set("a")) } == .notLeader(leader: nil))
         replica.campaign()
         machine.loop.turn()
-        #expect(told.isEmpty && !replica.info.isLeader)
+        #expect(reported.isEmpty && !replica.info.isLeader)
         // The vote is durable: it leads, but its own entry is not written yet.
         #expect(machine.writing.run())
         machine.loop.turn()
-        #expect(told.isEmpty && replica.info.isLeader && !replica.isReadyLeader)
+        #expect(reported.isEmpty && replica.info.isLeader && !replica.isReadyLeader)
         machine.settle()
-        #expect(told == ["true 1"] && replica.isReadyLeader)
+        #expect(reported == ["true 1"] && replica.isReadyLeader)
         let info = replica.info
         #expect(info.isLeader && info.term == Term(1) && info.leader == ReplicaID(1))
         #expect(info.applied == LogIndex(1) && info.commit == LogIndex(1))
@@ -177,15 +177,15 @@ import WriteAheadLog
     @Test func `after a failed fdatasync nothing is acknowledged any more`() throws {
         let state = MemoryStateMachine()
         let replica = try replicas.start(5, state)
-        var told: [String] = []
-        replica.script.onLeadership = { leads, _ in told.append("leads: \(leads)") }
-        replica.script.onStorageFailed = { _ in told.append("failed") }
+        var reported: [String] = []
+        replica.script.onLeadership = { leads, _ in reported.append("leads: \(leads)") }
+        replica.script.onStorageFailed = { _ in reported.append("failed") }
         try replica.propose(set("a"))
         replicas.files.syncFails = true
         machine.settle()
         replicas.files.syncFails = false
         machine.settle()
-        #expect(state.values.isEmpty && told == ["leads: false", "failed"])
+        #expect(state.values.isEmpty && reported == ["leads: false", "failed"])
         #expect(error { try replica.propose(set("b")) } == .storageFailed)
         machine.settle()
         #expect(replicas.wal.isPoisoned && state.values.isEmpty)
@@ -217,7 +217,7 @@ import WriteAheadLog
             clock: platform.clock,
             generator: platform.makeGenerator()
         ) { _, _, _ in }
-        let answers = try await Task(executorPreference: loop) {
+        let responses = try await Task(executorPreference: loop) {
             let manager = RaftReplicaManager(
                 loop: loop,
                 wal: wal,
@@ -240,16 +240,16 @@ import WriteAheadLog
                 replica.script.onLeadership = { _, _ in leads.resume() }
                 replica.campaign()
             }
-            var answers: [String] = []
+            var responses: [String] = []
             for number in 0..<20 {
                 let payload = set("a", "\(number)")
-                let answer = try await replica.proposeAndWait(payload)
-                answers.append(String(decoding: answer.array, as: UTF8.self))
+                let response = try await replica.proposeAndWait(payload)
+                responses.append(String(decoding: response.array, as: UTF8.self))
             }
             replica.stop()
-            return answers
+            return responses
         }.value
-        #expect(answers == [""] + (0..<19).map { "\($0)" })
+        #expect(responses == [""] + (0..<19).map { "\($0)" })
         try await wal.close()
     }
 }

@@ -32,13 +32,13 @@ import Testing
         let id = peer.id
         Task(executorPreference: home) {
             do throws(PeerCallError) {
-                let answer = try await calls.call(
+                let response = try await calls.call(
                     id,
                     operation,
                     payload,
                     within: .milliseconds(milliseconds)
                 )
-                asked.result = .success(answer)
+                asked.result = .success(response)
             } catch {
                 asked.result = .failure(error)
             }
@@ -256,11 +256,11 @@ import Testing
         let seen = Seen()
         Self.serve(two, seen)
         let long = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 11)))
-        let answeredLong = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 9)))
+        let slowResponse = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 9)))
         let fits = try Self.ask(two, from: one, ByteSlice([UInt8](repeating: 0, count: 8)))
-        #expect(cluster.run(2_000) { answeredLong.result != nil })
+        #expect(cluster.run(2_000) { slowResponse.result != nil })
         #expect(long.result == .failure(.tooLarge(bytes: 11, limit: 10)))
-        #expect(answeredLong.result == .failure(.timedOut))
+        #expect(slowResponse.result == .failure(.timedOut))
         #expect((try fits.result?.get())?.count == 10)
         #expect(seen.calls.count == 2)
     }
@@ -296,12 +296,12 @@ import Testing
         let (old, new) = (seen.calls[0].id, seen.calls[1].id)
         #expect(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
         let dispatcher = try #require(one.dispatcher)
-        let answer = { PeerAnswer(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
-        dispatcher.received(.answer(answer(old, "of an earlier life")), from: two.id)
-        dispatcher.received(.answer(answer(new, "of another peer")), from: ReplicaID(3))
+        let response = { PeerResponse(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
+        dispatcher.received(.response(makeResponse(old, "of an earlier life")), from: two.id)
+        dispatcher.received(.response(makeResponse(new, "of another peer")), from: ReplicaID(3))
         cluster.run(500)
         #expect(second.result == nil)
-        dispatcher.received(.answer(answer(new, "right")), from: two.id)
+        dispatcher.received(.response(makeResponse(new, "right")), from: two.id)
         #expect(cluster.run(500) { second.result == .success(ByteSlice("right")) })
     }
 }

@@ -12,7 +12,7 @@ import Testing
     private static let groups: ClosedRange<UInt64> = 1...8
 
     /// A cluster of several groups that have fallen silent, all led by one node.
-    private func silentCluster(seed: UInt64 = 1) throws -> (Cluster, SimulatedNode) {
+    private func quiescedCluster(seed: UInt64 = 1) throws -> (Cluster, SimulatedNode) {
         let cluster = try Cluster(seed: seed)
         for group in Self.groups {
             try cluster.createGroup(group)
@@ -25,12 +25,12 @@ import Testing
     }
 
     private func expectSilence(_ cluster: Cluster) throws {
-        #expect(cluster.run(5_000) { self.isSilent(cluster) })
+        #expect(cluster.run(5_000) { self.isQuiesced(cluster) })
     }
 
-    private func isSilent(_ cluster: Cluster) -> Bool {
+    private func isQuiesced(_ cluster: Cluster) -> Bool {
         cluster.nodes.filter(\.isOn).allSatisfy { node in
-            node.managers.allSatisfy { $0.awakeCount == 0 }
+            node.managers.allSatisfy { $0.activeCount == 0 }
         }
     }
 
@@ -46,15 +46,15 @@ import Testing
     }
 
     @Test func `idle groups send nothing; nodes send one beat a peer and tick`() throws {
-        let (cluster, _) = try silentCluster()
+        let (cluster, _) = try quiescedCluster()
         cluster.wire.resetCounts()
         cluster.run(10_000)
         #expect(cluster.wire.groupMessages == 0)
         #expect(cluster.wire.frames[.messages] == nil)
         // 200 ticks, three nodes, two peers each.
-        let beats = try #require(cluster.wire.frames[.liveness])
-        #expect((1_150...1_206).contains(beats))
-        #expect(isSilent(cluster))
+        let heartbeats = try #require(cluster.wire.frames[.liveness])
+        #expect((1_150...1_206).contains(heartbeats))
+        #expect(isQuiesced(cluster))
         // And everything works as before.
         for group in Self.groups { try cluster.write(group, "b", "2") }
     }
@@ -90,7 +90,7 @@ import Testing
             }
             try cluster.createGroup()
             let leader = try cluster.leader()
-            #expect(cluster.run(5_000) { lost == 3 && self.isSilent(cluster) })
+            #expect(cluster.run(5_000) { lost == 3 && self.isQuiesced(cluster) })
             #expect(cluster.readyLeader() === leader)
             #expect(leader.replica()?.info.term == cluster.nodes[1].replica()?.info.term)
         }
@@ -98,7 +98,7 @@ import Testing
 
     @Test func `a dead leader's silent groups have new ones within a second`() throws {
         for seed: UInt64 in 1...5 {
-            let (cluster, leader) = try silentCluster(seed: seed)
+            let (cluster, leader) = try quiescedCluster(seed: seed)
             leader.cutPower()
             expectLeaders(cluster, within: 1_000) { $0 !== leader }
             for group in Self.groups { try cluster.write(group, "b", "2") }
@@ -109,7 +109,7 @@ import Testing
         throws
     {
         for seed: UInt64 in 1...5 {
-            let (cluster, leader) = try silentCluster(seed: seed)
+            let (cluster, leader) = try quiescedCluster(seed: seed)
             try leader.restart()
             expectLeaders(cluster, within: 1_500) { _ in true }
             for group in Self.groups { try cluster.write(group, "b", "2") }
@@ -118,7 +118,7 @@ import Testing
     }
 
     @Test func `a follower that fails while its node lives is counted on no more`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         let failed = cluster.nodes[1]
         try failed.on(1) { $0?.fail(.storageFailed) }
         let done = cluster.run(2_000) {
@@ -129,13 +129,13 @@ import Testing
     }
 
     @Test func `a replica that is stopped while its node lives hands over`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         for group in Self.groups { try leader.on(group) { $0?.stop() } }
         expectLeaders(cluster, within: 500) { $0 !== leader }
     }
 
     @Test func `a resignation that is lost is repeated`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         var lost = 0
         cluster.wire.passes = { message, _ in
             guard case .timeoutNow = message.message.body, lost < 2 * Self.groups.count else {
@@ -150,7 +150,7 @@ import Testing
     }
 
     @Test func `a group that is deleted is handed over to nobody`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         var sent = 0
         cluster.wire.passes = { _, _ in
             sent += 1
@@ -162,7 +162,7 @@ import Testing
     }
 
     @Test func `silence survives a dead follower, which catches up when it is back`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         let dead = cluster.nodes[2]
         dead.cutPower()
         cluster.run(2_000)
@@ -177,7 +177,7 @@ import Testing
     }
 
     @Test func `a silent leader left without a majority stops leading`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         cluster.nodes[1].cutPower()
         cluster.nodes[2].cutPower()
         let ended = cluster.run(2_000) {
@@ -187,7 +187,7 @@ import Testing
     }
 
     @Test func `a silent leader that is heard and hears nobody stops leading`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         for node in cluster.nodes where node !== leader { cluster.wire.cut(leader.id, node.id) }
         // They hear nothing of it, and it hears them well.
         expectLeaders(cluster, within: 1_500) { $0 !== leader }
@@ -196,7 +196,7 @@ import Testing
     }
 
     @Test func `a silent leader nobody answers, whom they hear, is not followed for ever`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         for node in cluster.nodes where node !== leader { cluster.wire.cut(node.id, leader.id) }
         let ended = cluster.run(2_000) {
             Self.groups.allSatisfy { leader.replica($0)?.isReadyLeader == false }
@@ -206,7 +206,7 @@ import Testing
     }
 
     @Test func `one follower cut off from the leader does not unseat it`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         let terms = Self.groups.map { leader.replica($0)?.info.term }
         cluster.wire.cut(leader.id, cluster.nodes[1].id)
         cluster.wire.cut(cluster.nodes[1].id, leader.id)
@@ -220,7 +220,7 @@ import Testing
     }
 
     @Test func `a follower that restarts is taken up again`() throws {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         let terms = Self.groups.map { leader.replica($0)?.info.term }
         try cluster.nodes[1].restart()
         #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
@@ -231,7 +231,7 @@ import Testing
     @Test func `frames that were lost without a sign are asked after when the transport says so`()
         throws
     {
-        let (cluster, leader) = try silentCluster()
+        let (cluster, leader) = try quiescedCluster()
         let woken = cluster.wire.groupMessages
         leader.dispatcher?.peerIsUnreachable(cluster.nodes[1].id)
         cluster.run(1_000)
@@ -261,7 +261,7 @@ import Testing
             }
         }
         cluster.run(200)
-        for node in cluster.followers() { #expect(node.managers[0].awakeCount == 1) }
+        for node in cluster.followers() { #expect(node.managers[0].activeCount == 1) }
     }
 
     @Test func `a thousand groups elect anew in three seconds, few at a time`() throws {

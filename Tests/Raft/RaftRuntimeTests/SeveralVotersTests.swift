@@ -368,16 +368,16 @@ import Testing
         written.take(from: storage)
         written.items.append(.damage(highestTerm: 1))
         let groups = written.recover()
-        #expect(throws: RecoveryProblem.self) {
+        #expect(throws: RecoveryError.self) {
             try groups.storage(of: 1, membership: alone, isNew: false)
         }
         // Its files must not go, or the next start would find no damage and nothing lacking.
         #expect(groups.oldestFiles.keys.contains(1))
-        #expect(throws: RecoveryProblem.self) {
+        #expect(throws: RecoveryError.self) {
             try groups.storage(of: 2, membership: alone, isNew: false)
         }
         let empty = Written().recover(isNew: true)
-        #expect(throws: RecoveryProblem.missing(group: 3)) {
+        #expect(throws: RecoveryError.missing(group: 3)) {
             try empty.storage(of: 3, membership: alone, isNew: false)
         }
     }
@@ -400,31 +400,31 @@ import Testing
                 learners: learners.map { ReplicaID($0) }
             )
             let storage = WALRaftStorage(group: 1, membership: membership)
-            let told = storage.lostEnd(
+            let reported = storage.lostEnd(
                 in: Term(3),
                 of: ReplicaID(1),
-                toldBy: ReplicaID(leader)
+                reportedBy: ReplicaID(leader)
             )
-            #expect(told == storage.abstention && told.until > Term(3))
-            #expect(told.votesFor == (votes ? ReplicaID(leader) : nil))
+            #expect(reported == storage.abstention && reported.until > Term(3))
+            #expect(reported.votesFor == (votes ? ReplicaID(leader) : nil))
         }
     }
 
     @Test func `what is left below an end that a leader counted on was committed`() throws {
         makeTwoOfThree(commit: 0)
-        let told = try written.storage().lostEnd(
+        let reported = try written.storage().lostEnd(
             in: Term(3),
             of: ReplicaID(1),
-            toldBy: ReplicaID(2)
+            reportedBy: ReplicaID(2)
         )
-        #expect(told.votesFor == ReplicaID(2))
+        #expect(reported.votesFor == ReplicaID(2))
     }
 
     @Test func `who lost entries twice votes for nobody who may lack those of the first time`() {
         let storage = WALRaftStorage(group: 1, membership: Membership(voters: Self.two))
         storage.abstain(until: Term(2), .damagedLog)
-        let told = storage.lostEnd(in: Term(3), of: ReplicaID(1), toldBy: ReplicaID(2))
-        #expect(told.votesFor == nil)
+        let reported = storage.lostEnd(in: Term(3), of: ReplicaID(1), reportedBy: ReplicaID(2))
+        #expect(reported.votesFor == nil)
     }
 
     /// Whether the change that made them two is known as committed, and whether another follows.

@@ -116,9 +116,9 @@ import Testing
 
     /// Has the entries written again, as when their file is wanted back.
     @discardableResult
-    private func move(_ storage: WALRaftStorage, room: Int = 1 << 20) -> Bool {
-        var room = room
-        let isMoved = storage.moveEntries(outOfFilesBelow: .max, within: &room)
+    private func move(_ storage: WALRaftStorage, freeSpace: Int = 1 << 20) -> Bool {
+        var freeSpace = freeSpace
+        let isMoved = storage.moveEntries(outOfFilesBelow: .max, within: &freeSpace)
         written.take(from: storage)
         return isMoved
     }
@@ -359,22 +359,22 @@ import Testing
     @Test func `entries that are on their way are not moved a second time`() {
         append(1...2, term: 1)
         vote(term: 1, commit: 0)
-        var room = 100
-        #expect(storage.moveEntries(outOfFilesBelow: 2, within: &room))
-        #expect(room == 100 - 2 * "1/1".utf8.count)
-        #expect(!storage.moveEntries(outOfFilesBelow: 2, within: &room))
+        var freeSpace = 100
+        #expect(storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
+        #expect(freeSpace == 100 - 2 * "1/1".utf8.count)
+        #expect(!storage.moveEntries(outOfFilesBelow: 2, within: &freeSpace))
         #expect(storage.oldestFile == 1)
         written.take(from: storage)
         #expect(storage.oldestFile == 3)
-        #expect(!storage.moveEntries(outOfFilesBelow: 4, within: &room))
-        #expect(storage.moveEntries(outOfFilesBelow: 5, within: &room))
+        #expect(!storage.moveEntries(outOfFilesBelow: 4, within: &freeSpace))
+        #expect(storage.moveEntries(outOfFilesBelow: 5, within: &freeSpace))
     }
 
     @Test func `more than there is room for is not moved`() {
         append(1...3, term: 1)
-        #expect(!move(storage, room: 3 * "1/1".utf8.count - 1))
+        #expect(!move(storage, freeSpace: 3 * "1/1".utf8.count - 1))
         #expect(storage.oldestFile == 0)
-        #expect(move(storage, room: 3 * "1/1".utf8.count))
+        #expect(move(storage, freeSpace: 3 * "1/1".utf8.count))
     }
 
     @Test func `what recovery left in the log is fetched and then moved`() throws {
@@ -391,8 +391,8 @@ import Testing
     @Test func `entries that replace moved ones stay, however late those are durable`() throws {
         append(1...3, term: 1)
         vote(term: 1, commit: 0)
-        var room = 100
-        #expect(storage.moveEntries(outOfFilesBelow: .max, within: &room))
+        var freeSpace = 100
+        #expect(storage.moveEntries(outOfFilesBelow: .max, within: &freeSpace))
         append(2...2, term: 2)
         let recovered = try written.recover()
         try recovered.finishRecovery(applied: .zero, term: .zero)

@@ -177,7 +177,7 @@ import Testing
                 #expect(cluster.invariants.violations == [], "voters \(voters), seed \(seed)")
             }
             commits += Int(cluster.invariants.highestCommit.rawValue)
-            reads += cluster.answeredReads
+            reads += cluster.completedReads
         }
         #expect(broken == [], "\(broken.count) of \(seeds.count) seeds, \(voters) voters")
         // The runs are worth something only if the group gets work done in them.

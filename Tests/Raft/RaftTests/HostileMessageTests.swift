@@ -198,8 +198,8 @@ import Testing
         let fork = RaftStepError.conflictsWithCommitted(index: LogIndex(2), commit: LogIndex(2))
         #expect(throws: fork) { try step(.append(conflict)) }
         #expect(node.lastIndex == LogIndex(2))
-        let answers = node.raft.ready().persistedMessages
-        #expect(answers.isEmpty)
+        let responses = node.raft.ready().persistedMessages
+        #expect(responses.isEmpty)
         let leader = cluster.node(1)
         #expect(throws: RaftStepError.unknownPeer(ReplicaID(7))) {
             try leader.raft.step(

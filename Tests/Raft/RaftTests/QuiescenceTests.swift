@@ -4,15 +4,15 @@ import Testing
 
 /// Idle groups fall silent, and wake up when they must.
 @Suite struct QuiescenceTests {
-    private func silent(dead: [Int] = []) throws -> SimulatedCluster {
+    private func quiesced(dead: [Int] = []) throws -> SimulatedCluster {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         cluster.propose(1)
         cluster.stabilize()
         for id in dead { cluster.crash(id) }
         cluster.with(1) { node in
-            let isSilent = node.quiesce(ignoring: dead.map { ReplicaID(UInt64($0)) })
-            #expect(isSilent)
+            let isQuiesced = node.quiesce(ignoring: dead.map { ReplicaID(UInt64($0)) })
+            #expect(isQuiesced)
         }
         cluster.stabilize()
         return cluster
@@ -20,7 +20,7 @@ import Testing
 
     @Test(arguments: [[], [3]])
     func `an idle group sends nothing and elects nobody`(dead: [Int]) throws {
-        let cluster = try silent(dead: dead)
+        let cluster = try quiesced(dead: dead)
         for _ in 0..<500 { for id in 1...3 { cluster.tick(id) } }
         #expect(cluster.network.isEmpty)
         #expect(cluster.node(1).role == .leader)
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test func `a proposal wakes everybody`() throws {
-        let cluster = try silent()
+        let cluster = try quiesced()
         let content = try #require(cluster.propose(1))
         cluster.stabilize()
         #expect(cluster.acknowledged[content] != nil)
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test func `a dead leader is replaced once its followers are woken`() throws {
-        let cluster = try silent()
+        let cluster = try quiesced()
         cluster.crash(1)
         cluster.run(ticks: 100)
         #expect(cluster.leader == nil, "nobody counts ticks")
@@ -57,10 +57,10 @@ import Testing
         cluster.propose(1)
         cluster.stabilize()
         cluster.with(1) { node in
-            let isSilent = node.quiesce()
-            #expect(!isSilent, "3 lags")
-            let isSilentWithout = node.quiesce(ignoring: [ReplicaID(3)])
-            #expect(isSilentWithout)
+            let isQuiesced = node.quiesce()
+            #expect(!isQuiesced, "3 lags")
+            let isQuiescedWithout = node.quiesce(ignoring: [ReplicaID(3)])
+            #expect(isQuiescedWithout)
         }
     }
 
@@ -71,8 +71,8 @@ import Testing
         cluster.propose(1)
         cluster.stabilize()
         cluster.with(1) { node in
-            let isSilent = node.quiesce(ignoring: [ReplicaID(3)])
-            #expect(isSilent)
+            let isQuiesced = node.quiesce(ignoring: [ReplicaID(3)])
+            #expect(isQuiesced)
         }
         cluster.stabilize()
         try cluster.restart(3)

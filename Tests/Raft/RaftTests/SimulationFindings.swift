@@ -121,7 +121,7 @@ import Testing
         cluster.crash(2)
         cluster.stabilize()
         #expect(cluster.node(1).membership.voters == [ReplicaID(1)])
-        #expect(cluster.answeredReads == 1)
+        #expect(cluster.completedReads == 1)
         #expect(cluster.invariants.violations == [])
     }
 
@@ -137,7 +137,7 @@ import Testing
         #expect(cluster.node(1).membership.isJoint)
         cluster.read(1)
         cluster.stabilize()
-        #expect(cluster.answeredReads == 1)
+        #expect(cluster.completedReads == 1)
     }
 
     /// Replica 2 of 1 and 2, a candidate that learns from a refusal that its own removal, in its
@@ -338,7 +338,7 @@ import Testing
             }
             return messages
         }
-        func tell(_ entries: [RaftEntry], after index: UInt64, _ term: UInt64) throws {
+        func replicate(_ entries: [RaftEntry], after index: UInt64, _ term: UInt64) throws {
             let last = LogIndex(index) + entries.count
             let append = Message.Append(
                 previousIndex: LogIndex(index),
@@ -362,7 +362,7 @@ import Testing
             )
             return settle().contains { $0.body == .voteResponse(granted: true, commit: nil) }
         }
-        try tell([entry(1, 2, .init(.addVoter, own)), entry(2, 2)], after: 0, 0)
+        try replicate([entry(1, 2, .init(.addVoter, own)), entry(2, 2)], after: 0, 0)
         #expect(node.membership.voters == [own] && node.applied == LogIndex(2))
         node.campaign()
         for _ in 0..<100 {
@@ -377,7 +377,7 @@ import Testing
         let left = [
             entry(3, 4, .init(.addVoter, ReplicaID(2))), entry(4, 4, .init(.removeReplica, own)),
         ]
-        try tell(left, after: 2, 2)
+        try replicate(left, after: 2, 2)
         #expect(!node.isCatchingUp && node.membership.voters == [ReplicaID(2)])
     }
 
@@ -415,7 +415,7 @@ import Testing
             new.campaign()
             for request in settle(&new) {
                 try old.step(request)
-                for answer in settle(&old) { try new.step(answer) }
+                for response in settle(&old) { try new.step(response) }
             }
         }
         #expect(new.role == .leader)

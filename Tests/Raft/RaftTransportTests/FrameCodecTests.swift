@@ -151,10 +151,10 @@ import Testing
     @Test func `calls and answers are what the table says, their payloads never copied`() throws {
         let payload = ByteSlice([UInt8](repeating: 9, count: 100_000))
         let call = PeerFrame.call(PeerCall(id: 300, operation: 0xfe, payload: payload))
-        let answer = PeerFrame.answer(PeerAnswer(id: .max, isRefused: true, payload: payload))
+        let response = PeerFrame.response(PeerResponse(id: .max, isRefused: true, payload: payload))
         let heads: [(PeerFrame, UInt8, [UInt8])] = [
             (call, 0x16, [0xfe, 0xac, 0x02]),
-            (answer, 0x17, [1] + [UInt8](repeating: 0xff, count: 9) + [1]),
+            (response, 0x17, [1] + [UInt8](repeating: 0xff, count: 9) + [1]),
         ]
         for (frame, tag, head) in heads {
             let rope = try #require(Self.encoded(frame).first)
@@ -170,11 +170,11 @@ import Testing
             #expect(read == frame)
             switch read {
             case .call(let call): #expect(call.wholePayload.owner === received.owner)
-            case .answer(let answer): #expect(answer.payload.owner === received.owner)
+            case .answer(let response): #expect(response.payload.owner === received.owner)
             default: Issue.record("\(String(describing: read))")
             }
         }
-        #expect(throws: FrameError.self) { try FrameCodec.decode(.answer, ByteSlice([2, 1])) }
+        #expect(throws: FrameError.self) { try FrameCodec.decode(.response, ByteSlice([2, 1])) }
         #expect(throws: FrameError.self) { try FrameCodec.decode(.call, ByteSlice([2])) }
     }
 
@@ -204,7 +204,7 @@ import Testing
 
     @Test func `a length beyond the limit is refused by its header`() throws {
         var writer = ByteWriter()
-        FrameHeader(kind: .beat, body: ByteRope(ByteSlice("123"))).write(to: &writer)
+        FrameHeader(kind: .heartbeat, body: ByteRope(ByteSlice("123"))).write(to: &writer)
         var header = writer.finishContiguous().array
         header[0] = 0xff
         #expect(throws: FrameError.oversized(length: 0xff00_0003 + 9, limit: 1_000)) {

@@ -27,15 +27,15 @@ extension Simulations {
             let wire = Wire(seed: UInt64(which) + 1)
             let node = wire.boot(2)
             wire.run(milliseconds: 100)
-            let (answer, rest) = try wire.asStranger { loop in
-                let (socket, answer) = try await RawCaller.call(Wire.address(2), on: loop, hello)
-                return (answer, try await RawCaller.read(1, from: socket))
+            let (response, rest) = try wire.asStranger { loop in
+                let (socket, response) = try await RawCaller.call(Wire.address(2), on: loop, hello)
+                return (response, try await RawCaller.read(1, from: socket))
             }
-            #expect(answer.refusal == reason)
-            #expect(answer.answering.node == node.id && answer.answering.cluster == "test")
+            #expect(response.refusal == reason)
+            #expect(response.responder.node == node.id && response.responder.cluster == "test")
             #expect(rest == [])
             #expect(node.refused(by: "this_node", reason) == 1)
-            let refusal = HandshakeRefusal(reason, of: hello, by: answer)
+            let refusal = HandshakeRefusal(reason, of: hello, by: response)
             let text = "\(refusal)"
             #expect(text.contains("node \(hello.caller.node)") && text.contains("node 2"))
         }
@@ -44,11 +44,11 @@ extension Simulations {
             let wire = Wire(seed: 1)
             wire.boot(2)
             wire.run(milliseconds: 100)
-            let answer = try wire.asStranger { loop in
+            let response = try wire.asStranger { loop in
                 let hello = RawCaller.hello(versions: 1...7)
-                return try await RawCaller.call(Wire.address(2), on: loop, hello).answer
+                return try await RawCaller.call(Wire.address(2), on: loop, hello).response
             }
-            #expect(answer.refusal == nil)
+            #expect(response.refusal == nil)
         }
 
         @Test func `fields that a later version adds are passed over`() throws {
@@ -58,17 +58,17 @@ extension Simulations {
         }
 
         @Test func `no cut or changed greeting traps, and only a whole one is read`() throws {
-            let answer = HelloAnswer(
+            let response = HelloResponse(
                 versions: 1...2,
                 refusal: .duplicateNode,
-                answering: .init(cluster: "c", node: ReplicaID(7), incarnation: 8),
-                rival: NodeLife(incarnation: 9, directory: "d")
+                responder: .init(cluster: "c", node: ReplicaID(7), incarnation: 8),
+                rival: PeerIncarnation(incarnation: 9, directory: "d")
             )
             #expect(
-                try HelloAnswer.read(answer.bytes.dropFirst(Envelope.headerBytes)) == answer
+                try HelloResponse.read(response.bytes.dropFirst(Envelope.headerBytes)) == response
             )
             var generator = SeededGenerator(seed: 3)
-            for bytes in [RawCaller.hello().bytes.array, answer.bytes.array] {
+            for bytes in [RawCaller.hello().bytes.array, response.bytes.array] {
                 let content = bytes.dropFirst(Envelope.headerBytes)
                 for place in content.indices {
                     let cut = ByteSlice(Array(content[..<place]))
@@ -76,7 +76,7 @@ extension Simulations {
                     var changed = Array(content)
                     changed[place - content.startIndex] = UInt8(generator.below(256))
                     _ = try? Hello.read(ByteSlice(changed))
-                    _ = try? HelloAnswer.read(ByteSlice(changed))
+                    _ = try? HelloResponse.read(ByteSlice(changed))
                     var whole = bytes
                     whole[place] ^= 1
                     #expect(throws: GreetingError.malformed) {
@@ -92,10 +92,10 @@ extension Simulations {
             let one = wire.boot(1) { $0.identity.cluster = "other" }
             let two = wire.boot(2)
             wire.run(milliseconds: 10_000)
-            let told = one.refused(by: "peer", .wrongCluster)
+            let reported = one.refused(by: "peer", .wrongCluster)
             // Four streams, at most one attempt a half second each in the long run.
-            #expect(told > 26 && told < 120, "\(told)")
-            #expect(abs(told - two.refused(by: "this_node", .wrongCluster)) <= 4)
+            #expect(reported > 26 && reported < 120, "\(reported)")
+            #expect(abs(reported - two.refused(by: "this_node", .wrongCluster)) <= 4)
             #expect(one.recorder.seen.unreachable.contains(two.id))
             #expect(two.recorder.seen.frames.isEmpty)
         }
@@ -138,11 +138,11 @@ extension Simulations {
             #expect(wire.run { two.count(Self.incoming) == 4 })
             var hello = RawCaller.hello(incarnation: 30)
             hello.caller.directory = "other"
-            let (sent, answer) = try wire.asStranger { [hello] loop in
-                (hello, try await RawCaller.call(Wire.address(2), on: loop, hello).answer)
+            let (sent, response) = try wire.asStranger { [hello] loop in
+                (hello, try await RawCaller.call(Wire.address(2), on: loop, hello).response)
             }
-            #expect(answer.rival == NodeLife(incarnation: 20, directory: "known"))
-            let text = "\(HandshakeRefusal(.duplicateNode, of: sent, by: answer))"
+            #expect(response.rival == PeerIncarnation(incarnation: 20, directory: "known"))
+            let text = "\(HandshakeRefusal(.duplicateNode, of: sent, by: response))"
             #expect(text.contains("node 1 started at 30 with data directory other"))
             #expect(text.contains("node 1 started at 20 with data directory known"))
         }
@@ -231,13 +231,13 @@ extension Simulations {
             let wire = Wire(seed: 11)
             let node = wire.boot(2) { $0.maxUnfinishedHandshakes = 8 }
             wire.run(milliseconds: 100)
-            let answer = try wire.asStranger { loop in
+            let response = try wire.asStranger { loop in
                 var open: [Socket] = []
                 for _ in 0..<8 { open.append(try await loop.connect(Wire.address(2))) }
                 defer { for socket in open { socket.close() } }
-                return try await RawCaller.call(Wire.address(2), on: loop).answer
+                return try await RawCaller.call(Wire.address(2), on: loop).response
             }
-            #expect(answer.refusal == nil)
+            #expect(response.refusal == nil)
             #expect(node.count("raft_transport_handshakes_crowded_out_total") == 1)
         }
 
@@ -251,10 +251,10 @@ extension Simulations {
                 for socket in open { await RawCaller.waitForEnd(of: socket) }
             }
             #expect(node.count("raft_transport_handshakes_crowded_out_total") == 4)
-            let answer = try wire.asStranger {
-                try await RawCaller.call(Wire.address(2), on: $0).answer
+            let response = try wire.asStranger {
+                try await RawCaller.call(Wire.address(2), on: $0).response
             }
-            #expect(answer.refusal == nil)
+            #expect(response.refusal == nil)
         }
     }
 }

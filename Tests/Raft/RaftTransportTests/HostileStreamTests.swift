@@ -18,12 +18,12 @@ extension Simulations {
             thenLeave: Bool = false
         ) throws {
             try wire.asStranger { loop in
-                let (socket, answer) = try await RawCaller.call(
+                let (socket, response) = try await RawCaller.call(
                     Wire.address(2),
                     on: loop,
                     RawCaller.hello(stream: stream)
                 )
-                #expect(answer.refusal == nil)
+                #expect(response.refusal == nil)
                 for piece in pieces { try await socket.write(ByteRope(ByteSlice(piece))) }
                 if thenLeave { socket.close() } else { await RawCaller.waitForEnd(of: socket) }
             }

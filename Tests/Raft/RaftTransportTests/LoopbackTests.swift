@@ -77,15 +77,15 @@ import Testing
         try await RealNode.introduce(one, two)
         one.transport.send(Numbered.frame(1), to: two.id)
         await two.recorder.wait { $0.frames.count == 1 }
-        for life in UInt64(2)...4 {
+        for incarnation in UInt64(2)...4 {
             one.recorder.forget()
             await two.stop()
             await one.recorder.wait { $0.unreachable.contains(ReplicaID(2)) }
-            two = try await RealNode(2, incarnation: life, port: two.address.port)
+            two = try await RealNode(2, incarnation: incarnation, port: two.address.port)
             try await RealNode.introduce(one, two)
             // What is sent while nobody is connected may be dropped: a peer says it again.
             let recorder = two.recorder
-            let number = Int(life)
+            let number = Int(incarnation)
             while recorder.seen.frames.isEmpty {
                 one.transport.send(Numbered.frame(number), to: two.id)
                 try Task.checkCancellation()

@@ -22,8 +22,8 @@ import Testing
         while (try? await one.ask(two, ByteSlice("first"))) == nil {}
         for size in [0, 1, 1_000, 3_000_000] {
             let payload = ByteSlice((0..<size).map { UInt8(truncatingIfNeeded: $0 &* 7) })
-            let answer = try await one.ask(two, payload)
-            #expect(answer == ByteSlice([1] + payload.array))
+            let response = try await one.ask(two, payload)
+            #expect(response == ByteSlice([1] + payload.array))
         }
         await #expect(throws: PeerCallError.refused) { try await one.ask(two, operation: 2) }
         await #expect(throws: PeerCallError.refused) { try await two.ask(one) }
@@ -41,17 +41,17 @@ import Testing
         for node in [one, two] { node.transport.setPeers(addresses) }
         two.calls.serve { _, call in call.wholePayload }
         while (try? await one.ask(two)) == nil {}
-        let heard = two.heard
-        two.isSilent = true
+        let received = two.received
+        two.isUnresponsive = true
         let clock = ContinuousClock()
         let waited = await clock.measure {
             await #expect(throws: PeerCallError.timedOut) {
                 try await one.ask(two, within: .milliseconds(300))
             }
         }
-        #expect(waited >= .milliseconds(300) && two.heard == heard + 1)
+        #expect(waited >= .milliseconds(300) && two.received == received + 1)
         // The connection is as good as before, and what comes too late is nobody's answer.
-        two.isSilent = false
+        two.isUnresponsive = false
         #expect(try await one.ask(two, ByteSlice("again")) == ByteSlice("again"))
         for node in [one, two] { await node.transport.stop() }
     }
@@ -62,16 +62,16 @@ private final class Asking: RaftTransportDelegate {
     let transport: FramedTransport
     let calls: PeerCalls
     private let bound = Mutex(SocketAddress(host: "", port: 0))
-    private let silence = Mutex((isKept: false, heard: 0))
+    private let silence = Mutex((isKept: false, received: 0))
 
     /// Whether calls are heard and left alone.
-    var isSilent: Bool {
+    var isUnresponsive: Bool {
         get { silence.withLock { $0.isKept } }
         set { silence.withLock { $0.isKept = newValue } }
     }
 
     /// Calls that arrived.
-    var heard: Int { silence.withLock { $0.heard } }
+    var received: Int { silence.withLock { $0.received } }
 
     var address: SocketAddress { bound.withLock { $0 } }
 
@@ -102,12 +102,12 @@ private final class Asking: RaftTransportDelegate {
         _ peer: Asking,
         _ payload: ByteSlice = ByteSlice(),
         operation: UInt8 = 1,
-        within patience: Int64 = .seconds(30)
+        within timeout: Int64 = .seconds(30)
     ) async throws -> ByteSlice {
         // From the other loop than that of the calls.
         let (calls, peer) = (calls, peer.id)
         return try await Task(executorPreference: Machine.platform.loops[1]) {
-            try await calls.call(peer, operation, payload, within: patience)
+            try await calls.call(peer, operation, payload, within: timeout)
         }.value
     }
 
@@ -115,11 +115,11 @@ private final class Asking: RaftTransportDelegate {
         switch frame {
         case .call(let call):
             let isIgnored = silence.withLock { silence in
-                silence.heard += 1
+                silence.received += 1
                 return silence.isKept
             }
             if !isIgnored { calls.received(call, from: peer) }
-        case .answer(let answer): calls.received(answer, from: peer)
+        case .answer(let response): calls.received(response, from: peer)
         case .messages, .beat, .snapshotChunk, .snapshotAnswer: break
         }
     }

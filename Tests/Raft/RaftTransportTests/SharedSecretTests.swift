@@ -127,11 +127,11 @@ extension Simulations {
                 _ = try await reader.greeting(Envelope.hello, from: socket)
                 try await socket.write(ByteRope(Envelope.seal(Envelope.secret, Self.nonce)))
                 let proof = try await reader.greeting(Envelope.secret, from: socket)
-                let answer = HelloAnswer(
+                let reply = HelloResponse(
                     versions: 1...1,
-                    answering: .init(cluster: "test", node: ReplicaID(2), incarnation: 1)
+                    responder: .init(cluster: "test", node: ReplicaID(2), incarnation: 1)
                 )
-                let bytes = Envelope.seal(Envelope.secret, proof).array + answer.bytes.array
+                let bytes = Envelope.seal(Envelope.secret, proof).array + reply.bytes.array
                 try await socket.write(ByteRope(ByteSlice(bytes)))
                 return (try? await RawCaller.read(1, from: socket)) ?? []
             }

@@ -20,11 +20,11 @@ extension Simulations {
                 guard frame.stream == stream else { return nil }
                 return switch frame {
                 case .messages(let messages): messages.first?.group
-                case .beat(let beat): beat.sequence
-                case .snapshotAnswer(let answer): answer.group
+                case .beat(let heartbeat): heartbeat.sequence
+                case .snapshotAnswer(let response): response.group
                 case .snapshotChunk(let chunk): chunk.group
                 case .call(let call): call.id
-                case .answer(let answer): answer.id
+                case .answer(let response): response.id
                 }
             }
         }
@@ -96,7 +96,7 @@ extension Simulations {
             let one = wire.boot(1)
             var two = wire.boot(2)
             var generator = wire.simulation.makeGenerator()
-            var life: UInt64 = 1
+            var incarnation: UInt64 = 1
             var number = 0
             for _ in 0..<60 {
                 for _ in 0..<generator.below(20) {
@@ -118,8 +118,8 @@ extension Simulations {
                         )
                     }
                     two.platform.end()
-                    life += 1
-                    two = wire.boot(2, incarnation: life)
+                    incarnation += 1
+                    two = wire.boot(2, incarnation: incarnation)
                 default: break
                 }
             }
@@ -280,8 +280,8 @@ extension Simulations {
             let (one, two) = wire.bootPair()
             let payload = ByteSlice([UInt8](repeating: 3, count: 8 << 20))
             for number in 0..<7 {
-                let answer = PeerAnswer(id: UInt64(number), isRefused: false, payload: payload)
-                one.transport.send(.answer(answer), to: two.id)
+                let response = PeerResponse(id: UInt64(number), isRefused: false, payload: payload)
+                one.transport.send(.response(response), to: two.id)
             }
             let before = wire.simulation.clock.now
             let others: [PeerFrame.Stream] = [.messages, .liveness]
@@ -327,13 +327,13 @@ private final class Held: @unchecked Sendable {
         while let accepted = try? await listener.accept() {
             guard let socket = try? loop.adopt(accepted) else { continue }
             sockets.append(socket)
-            let answer = HelloAnswer(
+            let response = HelloResponse(
                 versions: 1...1,
                 refusal: nil,
-                answering: .init(cluster: "test", node: ReplicaID(2), incarnation: 1)
+                responder: .init(cluster: "test", node: ReplicaID(2), incarnation: 1)
             )
             _ = try? await RawCaller.read(RawCaller.hello().bytes.count, from: socket)
-            try? await socket.write(ByteRope(answer.bytes))
+            try? await socket.write(ByteRope(response.bytes))
         }
     }
 }

@@ -119,8 +119,8 @@ extension Machine {
         try await connect { ends in
             try await ends.client.say("last")
             ends.plainClient.close()
-            let heard = try await ends.server.hear(10)
-            #expect(heard == "last")
+            let recorder = try await ends.server.hear(10)
+            #expect(recorder == "last")
             let next = try await ends.server.peek()
             #expect(next == nil)
         }
@@ -156,8 +156,8 @@ extension Machine {
     @Test func `a short response leaves without a wait`() async throws {
         try await connect { ends in
             #expect(ends.server.writeNow(ByteSlice("response")) == 8)
-            let heard = try await ends.client.hear(8)
-            #expect(heard == "response")
+            let recorder = try await ends.client.hear(8)
+            #expect(recorder == "response")
         }
     }
 

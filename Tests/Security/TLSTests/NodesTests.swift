@@ -21,10 +21,10 @@ import Testing
         let addresses = Dictionary(uniqueKeysWithValues: nodes.map { ($0.id, $0.address) })
         for node in nodes { node.transport.setPeers(addresses) }
         // What is sent before a connection is there may be dropped: say it until it is heard.
-        while !nodes.allSatisfy({ $0.heard.count == 2 }) {
+        while !nodes.allSatisfy({ $0.received.count == 2 }) {
             for from in nodes {
                 for to in nodes where to !== from {
-                    from.transport.send(SecureNode.beat, to: to.id)
+                    from.transport.send(SecureNode.heartbeat, to: to.id)
                 }
             }
             try await Machine.on {}
@@ -39,11 +39,11 @@ import Testing
         let impostor = try await SecureNode(1, try authority.issue("three"), hosts: hosts)
         impostor.transport.setPeers([two.id: two.address])
         let line = "raft_transport_malformed_frames_total"
-        while two.value(line) == 0 && two.heard.isEmpty {
-            impostor.transport.send(SecureNode.beat, to: two.id)
+        while two.value(line) == 0 && two.received.isEmpty {
+            impostor.transport.send(SecureNode.heartbeat, to: two.id)
             try await Machine.on {}
         }
-        #expect(two.heard.isEmpty)
+        #expect(two.received.isEmpty)
         await impostor.transport.stop()
         await two.transport.stop()
     }
@@ -122,15 +122,17 @@ import Testing
 
 /// A transport over TLS on loopback, and who it heard.
 final class SecureNode: Sendable {
-    static let beat = PeerFrame.beat(NodeBeat(sequence: 1, answered: 0, incarnation: 1))
+    static let heartbeat = PeerFrame.heartbeat(
+        NodeHeartbeat(sequence: 1, acknowledged: 0, incarnation: 1)
+    )
 
     let id: ReplicaID
     let transport: FramedTransport
     let address: SocketAddress
     private let metrics: MetricsRegistry
-    private let peers: Heard
+    private let peers: Recorder
 
-    private final class Heard: RaftTransportDelegate {
+    private final class Recorder: RaftTransportDelegate {
         let peers = Mutex<Set<ReplicaID>>([])
         func received(_ frame: PeerFrame, from peer: ReplicaID) {
             peers.withLock { _ = $0.insert(peer) }
@@ -138,7 +140,7 @@ final class SecureNode: Sendable {
         func peerIsUnreachable(_ peer: ReplicaID) {}
     }
 
-    var heard: Set<ReplicaID> { peers.peers.withLock { $0 } }
+    var received: Set<ReplicaID> { peers.peers.withLock { $0 } }
 
     init(
         _ number: Int,
@@ -162,7 +164,7 @@ final class SecureNode: Sendable {
             metrics: metrics
         )
         self.transport = transport
-        let peers = Heard()
+        let peers = Recorder()
         self.peers = peers
         address = try await Machine.on { try transport.start(delegate: peers) }
     }

@@ -38,7 +38,7 @@ enum Machine {
 /// Both ends of one connection, node 1 having called node 2, as far as each came.
 struct Pair: Sendable {
     let caller: Result<Socket, any Error>
-    private let answering: Task<Result<Socket, any Error>, Never>
+    private let accepting: Task<Result<Socket, any Error>, Never>
     let plainCaller: Socket
     let plainCalled: Socket
 
@@ -59,7 +59,7 @@ struct Pair: Sendable {
         if case .failure = caller { wrapped.close() }
         return Pair(
             caller: caller,
-            answering: called,
+            accepting: called,
             plainCaller: plainCaller,
             plainCalled: plainCalled
         )
@@ -73,15 +73,15 @@ struct Pair: Sendable {
         return (caller, called)
     }
 
-    var called: Result<Socket, any Error> { get async { await answering.value } }
+    var called: Result<Socket, any Error> { get async { await accepting.value } }
 
     /// Why the called end refuses the caller, which hears of it and leaves.
     var refusal: TLSError? {
         get async {
-            let answering = answering
+            let accepting = accepting
             // Who is let in after all is not kept waiting, and the test not either.
             Task.immediate(executorPreference: Machine.loop) {
-                if case .success(let called) = await answering.value { called.close() }
+                if case .success(let called) = await accepting.value { called.close() }
             }
             if case .success(let caller) = caller { _ = try? await caller.hear(1) }
             plainCaller.close()
@@ -113,11 +113,11 @@ extension Socket {
         let storage = ByteStorage(capacity: max(1, count))
         var done = 0
         while done < count {
-            let room = UnsafeMutableRawBufferPointer(
+            let freeSpace = UnsafeMutableRawBufferPointer(
                 start: storage.start + done,
                 count: count - done
             )
-            let n = try await read(into: room)
+            let n = try await read(into: freeSpace)
             if n == 0 { break }
             done += n
         }

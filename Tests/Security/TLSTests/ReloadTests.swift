@@ -101,7 +101,7 @@ import Testing
     @Test func `files that cannot be used are named at the start`() throws {
         let files = try authority.issue("node")
         let other = try authority.issue("other")
-        func problem(_ change: (inout CredentialFiles) -> Void) -> String {
+        func failure(_ change: (inout CredentialFiles) -> Void) -> String {
             var changed = files
             change(&changed)
             do {
@@ -111,10 +111,10 @@ import Testing
                 return "\(error)"
             }
         }
-        #expect(problem { _ in } == "none")
-        #expect(problem { $0.key = other.key }.contains("key values mismatch"))
-        #expect(problem { $0.certificate += ".gone" }.contains("no such file"))
-        #expect(problem { $0.certificate = files.key }.contains("no certificate in it"))
-        #expect(problem { $0.authority = files.key }.contains("no certificate in it"))
+        #expect(failure { _ in } == "none")
+        #expect(failure { $0.key = other.key }.contains("key values mismatch"))
+        #expect(failure { $0.certificate += ".gone" }.contains("no such file"))
+        #expect(failure { $0.certificate = files.key }.contains("no certificate in it"))
+        #expect(failure { $0.authority = files.key }.contains("no certificate in it"))
     }
 }

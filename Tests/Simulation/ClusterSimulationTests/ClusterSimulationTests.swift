@@ -39,19 +39,19 @@ import Testing
             #expect(course.episodeCount >= 4)
             #expect(course.calm(at: .seconds(7)) == nil)
             #expect(course.calm(at: .seconds(607)) == nil)
-            var trouble: Int64 = 0
+            var fault: Int64 = 0
             var time = Int64.seconds(7)
             while time < .seconds(607) {
                 if let calm = course.calm(at: time) {
                     time += calm
                 } else {
-                    #expect(course.delay(of: trouble, at: .seconds(7)) == time - .seconds(7))
-                    trouble += .milliseconds(1)
+                    #expect(course.delay(of: fault, at: .seconds(7)) == time - .seconds(7))
+                    fault += .milliseconds(1)
                     time += .milliseconds(1)
                 }
             }
-            #expect(course.delay(of: trouble + 1, at: .seconds(7)) == nil)
-            #expect(trouble < .seconds(120))
+            #expect(course.delay(of: fault + 1, at: .seconds(7)) == nil)
+            #expect(fault < .seconds(120))
         }
     }
 

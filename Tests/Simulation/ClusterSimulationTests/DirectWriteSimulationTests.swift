@@ -15,7 +15,7 @@ extension ClusterSimulationTests {
         let faults = ClusterFaults.interruptedWrites
         let seed = try #require(
             (1...200).first { (seed: UInt64) in
-                let world = ClusterWorld(ClusterPlan(seed: seed, faults: faults), tell: nil)
+                let world = ClusterWorld(ClusterPlan(seed: seed, faults: faults), narrate: nil)
                 return world.widePlaces.isEmpty && world.transactions == nil
                     && world.topics.allSatisfy { $0.keepsReplicas }
                     && world.nodes.allSatisfy {
@@ -24,11 +24,11 @@ extension ClusterSimulationTests {
                     }
             }
         )
-        let outcome = play(seed: seed, faults: faults) { world, troubles in
+        let outcome = play(seed: seed, faults: faults) { world, injector in
             // A leader that is cut off may get no further batch; the scenario then begins again.
             world.expect("the scenario reaches its last step", within: 300) {
-                if troubles.interruptedWrites.strikes > 0 { return true }
-                troubles.interruptedWrites.begin(scenario)
+                if injector.interruptedWrites.strikes > 0 { return true }
+                injector.interruptedWrites.begin(scenario)
                 return false
             }
             world.pass(.milliseconds(200))

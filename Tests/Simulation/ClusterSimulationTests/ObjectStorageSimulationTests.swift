@@ -13,7 +13,7 @@ extension ClusterSimulationTests {
         }
         let plan = try #require(
             plans.first {
-                let world = ClusterWorld($0, tell: nil)
+                let world = ClusterWorld($0, narrate: nil)
                 let restore = world.shape.objectStorage?.restore
                 return restore?.nodes == nodes && restore?.leavesOldClusterRunning == isRunning
                     && world.transactions != nil && world.widePlaces.isEmpty
@@ -22,7 +22,7 @@ extension ClusterSimulationTests {
         )
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
-        #expect(outcome.troubles.contains { $0 == ("restores", 1) })
+        #expect(outcome.injector.contains { $0 == ("restores", 1) })
     }
 
     @Test func `a wrong bucket, a copy and a rehearsal leave a cluster its records and backups`() {
@@ -34,8 +34,8 @@ extension ClusterSimulationTests {
         plan.nodes = 1
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
-        #expect(outcome.troubles.contains { $0 == ("cloned-clusters", 1) })
-        #expect(outcome.troubles.contains { $0 == ("rehearsals", 1) })
+        #expect(outcome.injector.contains { $0 == ("cloned-clusters", 1) })
+        #expect(outcome.injector.contains { $0 == ("rehearsals", 1) })
     }
 
     @Test func `the store's faults come with a store, and leave the seed's other faults alone`() {
@@ -44,12 +44,14 @@ extension ClusterSimulationTests {
             let worlds = [nil, true, false].map { hasStore in
                 var plan = ClusterPlan(seed: seed)
                 plan.hasStore = hasStore
-                return ClusterWorld(plan, tell: nil)
+                return ClusterWorld(plan, narrate: nil)
             }
             if worlds[0].bucket != nil { withStore += 1 }
             #expect(worlds[1].bucket != nil && worlds[2].bucket == nil)
             #expect(worlds[1].faults.subtracting(.ofStore) == worlds[2].faults)
-            #expect(ClusterWorld(ClusterPlan(seed: seed, faults: .kills), tell: nil).bucket == nil)
+            #expect(
+                ClusterWorld(ClusterPlan(seed: seed, faults: .kills), narrate: nil).bucket == nil
+            )
         }
         #expect((1..<20).contains(withStore))
     }

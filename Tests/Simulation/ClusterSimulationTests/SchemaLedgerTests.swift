@@ -53,7 +53,7 @@ import Testing
         ledger.see(Self.entry(version: 5, id: 5, "e_string"), during: 4...5)
         expect([])
         ledger.see(Self.entry(version: 4, id: 4, "d_int"), during: 4...5)
-        expect([.wrongAnswer])
+        expect([.wrongResponse])
     }
 
     @Test mutating func `a version names no second schema`() {

@@ -15,13 +15,13 @@ extension ClusterSimulationTests {
     func play(
         seed: UInt64,
         faults: ClusterFaults,
-        _ script: (ClusterWorld, Troubles) -> Void
+        _ script: (ClusterWorld, FaultInjector) -> Void
     ) -> ClusterOutcome {
         let plan = ClusterPlan(seed: seed, faults: faults)
-        let outcome = ClusterRun.play(plan, tell: nil) { world, troubles in
+        let outcome = ClusterRun.play(plan, narrate: nil) { world, injector in
             // In a history without a fault, even acks=1 promises an offset.
             if !faults.isEmpty { world.record(.fault("a script of \(faults)")) }
-            script(world, troubles)
+            script(world, injector)
         }
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
         #expect(outcome.produced > 0)
@@ -68,7 +68,7 @@ extension ClusterSimulationTests {
 
     @Test(arguments: [1, 2] as [UInt64])
     func `a wiped node that is replaced behind a partition comes back`(seed: UInt64) {
-        let outcome = play(seed: seed, faults: .wipes) { world, troubles in
+        let outcome = play(seed: seed, faults: .wipes) { world, injector in
             let (node, network) = (world.nodes[2], world.simulation.network)
             let others = world.nodes.filter { $0 !== node }
             world.pass(.seconds(1))
@@ -76,7 +76,7 @@ extension ClusterSimulationTests {
             for other in others { network.partition(node.host, other.host) }
             world.pass(.milliseconds(500))
             node.wipe()
-            troubles.replace(node)
+            injector.replace(node)
             world.expect("it is replaced") { node.isReplaced }
             for other in others { network.heal(node.host, other.host) }
             world.expect("it is back") { node.isUp }
@@ -88,7 +88,7 @@ extension ClusterSimulationTests {
     func `a node whose whole log is damaged away is replaced, and nothing else is lost`(
         seed: UInt64
     ) {
-        let outcome = play(seed: seed, faults: [.damage, .wipes]) { world, troubles in
+        let outcome = play(seed: seed, faults: [.damage, .wipes]) { world, injector in
             let node = world.nodes[2]
             world.pass(.seconds(1))
             node.kill()
@@ -106,7 +106,7 @@ extension ClusterSimulationTests {
             node.start()
             world.expect("it refuses to start") { isRefused }
             node.wipe()
-            troubles.replace(node)
+            injector.replace(node)
             world.expect("it is back") { node.isUp }
         }
         #expect(outcome.replaced == 1)

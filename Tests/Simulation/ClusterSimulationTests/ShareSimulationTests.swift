@@ -33,7 +33,7 @@ extension ClusterSimulationTests {
             return plan
         }
         let found = plans.first { plan in
-            let world = ClusterWorld(plan, tell: nil)
+            let world = ClusterWorld(plan, narrate: nil)
             return world.shares.map { fits($0, world.shape) } ?? false
         }
         let outcome = ClusterRun.play(try #require(found)) { world, _ in

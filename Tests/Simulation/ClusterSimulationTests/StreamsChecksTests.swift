@@ -8,14 +8,14 @@ import Testing
 
 /// The members of a streams group get made-up responses; no node runs.
 @Suite struct StreamsChecksTests {
-    private let world = ClusterWorld(ClusterPlan(seed: 1, faults: []), tell: nil)
+    private let world = ClusterWorld(ClusterPlan(seed: 1, faults: []), narrate: nil)
     private let group: GroupWorkload
     private var sessions: [HeartbeatSession<StreamsHeartbeats>]
     private let task = TopicPartition(topic: "t0", partition: 0)
 
     /// The first member has the task in epoch 2, and the others have none.
     init() async {
-        world.isMended = true
+        world.isHealed = true
         group = GroupWorkload("streams", speaking: .streams, in: world)
         sessions = group.members.map {
             HeartbeatSession($0, memberID: $0.name, StreamsHeartbeats($0))
@@ -64,12 +64,12 @@ import Testing
 
     @Test mutating func `a member has a task in one role`() async {
         await respond(to: 0, epoch: 3, active: [0], standby: [0])
-        #expect(rules == [.wrongAnswer])
+        #expect(rules == [.wrongResponse])
     }
 
     @Test mutating func `an epoch does not go back`() async {
         await respond(to: 1, epoch: 1)
-        #expect(rules == [.wrongAnswer])
+        #expect(rules == [.wrongResponse])
     }
 
     @Test func `a group with a task that nobody has is not stable`() {

@@ -182,12 +182,12 @@ import Testing
 
     @Test func `another life of a node may be behind`() {
         var story = Story()
-        for (life, high) in [(1, 7), (2, 3)] {
+        for (incarnation, high) in [(1, 7), (2, 3)] {
             story.add(
                 .watermark(
                     process: "w",
                     node: 1,
-                    incarnation: life,
+                    incarnation: incarnation,
                     Story.place,
                     low: 0,
                     high: Int64(high)
@@ -318,7 +318,7 @@ import Testing
     @Test func `every rule of a history has a test`() {
         // Those that only a simulation can break are reported by it.
         let elsewhere: Set<HistoryViolation.Rule> = [
-            .notConverged, .wrongAnswer, .twoOwners, .objectLost, .objectLeaked, .notOwner,
+            .notConverged, .wrongResponse, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
         ]
         #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 45)

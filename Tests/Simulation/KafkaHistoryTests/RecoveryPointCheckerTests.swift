@@ -84,7 +84,9 @@ import Testing
     @Test func `a consumer's offset lies within the saved log`() {
         let story = committed()
         #expect(
-            rules(story, point(story, [0, 1, 2], end: 3, offset: 5, inputEnd: 4)) == [.wrongAnswer]
+            rules(story, point(story, [0, 1, 2], end: 3, offset: 5, inputEnd: 4)) == [
+                .wrongResponse
+            ]
         )
     }
 

@@ -21,7 +21,7 @@ import Testing
             settings.plan
                 == ClusterPlan(seed: 7, nodes: 5, seconds: 120, faults: [.kills, .clogs])
         )
-        #expect(settings.isTold)
+        #expect(settings.isVerbose)
     }
 
     @Test func `what plays a run again is parsed to the same plan`() throws {

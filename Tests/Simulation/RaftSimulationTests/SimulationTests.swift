@@ -56,9 +56,12 @@ import Testing
             let plan = SimulationPlan(seed: seed, faults: .all)
             let outcome = Simulation(plan).run()
             #expect(outcome == Simulation(plan).run())
-            var told = 0
-            #expect(outcome == Simulation(plan) { _ in told += 1 }.run(), "listening changes it")
-            #expect(told > 100)
+            var reported = 0
+            #expect(
+                outcome == Simulation(plan) { _ in reported += 1 }.run(),
+                "listening changes it"
+            )
+            #expect(reported > 100)
         }
         let traces = (UInt64(1)...50).map { Simulation(SimulationPlan(seed: $0)).run().trace }
         #expect(Set(traces).count == 50)

@@ -24,8 +24,8 @@ extension Simulations {
 
         private static func run(_ seed: UInt64) -> History {
             let world = World(seed: seed)
-            var lives = PowerCuts(world)
-            lives.run(cuts: 2)
+            var incarnations = PowerCuts(world)
+            incarnations.run(cuts: 2)
             #expect(world.ledger.violations == [])
             return History(
                 trace: world.simulation.trace,

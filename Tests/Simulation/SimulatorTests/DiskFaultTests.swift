@@ -25,7 +25,7 @@ extension Simulations {
         /// Requests that wait already may have to wait until their time is up.
         private static func fill(_ world: World) -> Bool {
             world.disk.capacity = world.disk.usedBytes + 64 << 10
-            return world.run(for: .seconds(45)) { world.answers[.kafkaStorageError] ?? 0 > 0 }
+            return world.run(for: .seconds(45)) { world.responses[.kafkaStorageError] ?? 0 > 0 }
         }
 
         /// Everything that was promised is there, now and after a power cut; what is sent arrives.
@@ -83,10 +83,13 @@ extension Simulations {
             // What was durable before may still be on its way to the clients.
             _ = world.run(for: .milliseconds(200))
             let before = world.ledger.acknowledged
-            world.forgetAnswers()
+            world.forgetResponses()
             _ = world.run(for: .milliseconds(500))
             #expect(world.ledger.acknowledged == before, "seed \(seed)")
-            #expect(world.answers[.kafkaStorageError] ?? 0 > 0, "seed \(seed): \(world.answers)")
+            #expect(
+                world.responses[.kafkaStorageError] ?? 0 > 0,
+                "seed \(seed): \(world.responses)"
+            )
             world.end(seed % 2 == 0 ? .kill : .powerCut)
             world.disk.failure = nil
             world.start()
@@ -121,8 +124,8 @@ extension Simulations {
         func `a disk that lies about fdatasync is found out`(_ seed: UInt64) {
             let world = World(seed: seed)
             world.disk.lies.aboutSync = true
-            var lives = PowerCuts(world)
-            lives.run(cuts: 20)
+            var incarnations = PowerCuts(world)
+            incarnations.run(cuts: 20)
             #expect(!world.ledger.violations.isEmpty)
         }
 
@@ -131,8 +134,8 @@ extension Simulations {
             for seed in UInt64(1)...5 {
                 let world = World(seed: seed)
                 world.disk.lies.aboutDirectorySync = true
-                var lives = PowerCuts(world)
-                lives.run(cuts: 20)
+                var incarnations = PowerCuts(world)
+                incarnations.run(cuts: 20)
                 if !world.ledger.violations.isEmpty { found += 1 }
             }
             #expect(found == 5)

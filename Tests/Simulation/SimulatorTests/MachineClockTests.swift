@@ -5,7 +5,7 @@ import Testing
 extension Simulations {
     /// Machines whose clocks run fast or slow.
     @Suite struct MachineClockTests {
-        private final class Heard: @unchecked Sendable {
+        private final class Recorder: @unchecked Sendable {
             // Unchecked: the simulation runs on one thread.
             var times: [Int64] = []
         }
@@ -15,14 +15,16 @@ extension Simulations {
             let simulation = Simulation(seed: 1)
             let platform = SimulatedPlatform(simulation, host: "one")
             platform.clockDrift = drift
-            let heard = Heard()
+            let recorder = Recorder()
             let loop = platform.loops[0]
             loop.execute {
-                _ = loop.schedule(after: .seconds(100)) { heard.times.append(simulation.clock.now) }
+                _ = loop.schedule(after: .seconds(100)) {
+                    recorder.times.append(simulation.clock.now)
+                }
             }
-            #expect(simulation.run(for: .seconds(200)) { !heard.times.isEmpty })
+            #expect(simulation.run(for: .seconds(200)) { !recorder.times.isEmpty })
             let due = Int64.seconds(100) * 1_000_000 / (1_000_000 + drift)
-            #expect((due..<due + .milliseconds(50)).contains(heard.times[0]))
+            #expect((due..<due + .milliseconds(50)).contains(recorder.times[0]))
             let shown = simulation.clock.now + simulation.clock.now * drift / 1_000_000
             #expect(abs(platform.clock.monotonicNanoseconds - shown) <= 1)
             #expect(
@@ -43,8 +45,8 @@ extension Simulations {
             let clock = platform.clock
             let loop = platform.loops[0]
             let worker = platform.makeWorker(name: "one")
-            let early = Heard()
-            let fired = Heard()
+            let early = Recorder()
+            let fired = Recorder()
             var before: Int64 = 0
             for _ in 0..<200 {
                 platform.clockDrift = Int64(generator.below(200_000)) - 100_000

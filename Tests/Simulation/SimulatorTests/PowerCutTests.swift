@@ -29,9 +29,9 @@ extension Simulations {
             for seed in Self.seeds {
                 let world = World(seed: seed)
                 CrashNote.set(Self.replay(seed))
-                var lives = PowerCuts(world)
-                lives.run(cuts: Self.cutsPerWorld)
-                cuts += lives.cuts
+                var incarnations = PowerCuts(world)
+                incarnations.run(cuts: Self.cutsPerWorld)
+                cuts += incarnations.cuts
                 audits += world.ledger.audits
                 acknowledged += world.ledger.acknowledged
                 for violation in world.ledger.violations { Self.report(violation, seed) }
@@ -43,8 +43,8 @@ extension Simulations {
         @Test(arguments: [UInt64(35), 2_696_771_071])
         func `nothing that was found comes back`(_ seed: UInt64) {
             let world = World(seed: seed)
-            var lives = PowerCuts(world)
-            lives.run(cuts: Self.cutsPerWorld)
+            var incarnations = PowerCuts(world)
+            incarnations.run(cuts: Self.cutsPerWorld)
             for violation in world.ledger.violations { Self.report(violation, seed) }
         }
 

@@ -90,16 +90,16 @@ extension Simulations {
             topic.replicationFactor = 1
             var request = CreateTopicsRequest()
             request.topics = [topic]
-            let answer = try? await client.call(request, version: 5)
-            let error = answer.flatMap { ErrorCode(rawValue: $0.topics[0].errorCode) }
+            let response = try? await client.call(request, version: 5)
+            let error = response.flatMap { ErrorCode(rawValue: $0.topics[0].errorCode) }
             return error == ErrorCode.none || error == .topicAlreadyExists
         }
 
         private static func delete(_ client: WireConnection) async -> Bool {
             var request = DeleteTopicsRequest()
             request.topicNames = [name]
-            let answer = try? await client.call(request, version: 4)
-            let error = answer.flatMap { ErrorCode(rawValue: $0.responses[0].errorCode) }
+            let response = try? await client.call(request, version: 4)
+            let error = response.flatMap { ErrorCode(rawValue: $0.responses[0].errorCode) }
             return error == ErrorCode.none || error == .unknownTopicOrPartition
         }
 
@@ -117,8 +117,8 @@ extension Simulations {
             request.acks = -1
             request.timeoutMs = 10_000
             request.topicData = [topic]
-            guard let answer = try? await client.call(request, version: 9),
-                let result = answer.responses.first?.partitionResponses.first,
+            guard let response = try? await client.call(request, version: 9),
+                let result = response.responses.first?.partitionResponses.first,
                 result.errorCode == 0
             else { return nil }
             return result.baseOffset

@@ -30,18 +30,18 @@ import Testing
     @Test(arguments: 1...12 as ClosedRange<UInt64>)
     func `what survives depends on records and decisions alone`(seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)
-        let (tight, roomy, late) = (
+        let (tight, spacious, late) = (
             try CompactedLog(segmentBytes: 400), try CompactedLog(), try CompactedLog()
         )
         for _ in 0..<4 {
-            Self.fill([tight, roomy, late], batches: 12, &random)
+            Self.fill([tight, spacious, late], batches: 12, &random)
             let upTo = tight.log.logEndOffset.rawValue - Int64(random.below(10))
             let dropBefore = Int64(random.below(Int(upTo) + 1))
-            for log in [tight, roomy, late] { log.decide(upTo: upTo, dropBefore: dropBefore) }
+            for log in [tight, spacious, late] { log.decide(upTo: upTo, dropBefore: dropBefore) }
             try await tight.clean(keyMapBytes: 200)
-            try await roomy.clean()
+            try await spacious.clean()
             #expect(try tight.records() == tight.survivors)
-            #expect(try roomy.records() == tight.survivors)
+            #expect(try spacious.records() == tight.survivors)
         }
         try await late.clean(keyMapBytes: 300)
         try late.restart()

@@ -13,12 +13,12 @@ import Testing
     }
 
     private func end(_ epochs: LeaderEpochs, _ epoch: Int32, current: Int32 = 7) -> [Int64] {
-        let answer = epochs.endOffset(
+        let response = epochs.endOffset(
             of: LeaderEpoch(epoch),
             current: LeaderEpoch(current),
             logEnd: Offset(100)
         )
-        return [Int64(answer.epoch.rawValue), answer.end.rawValue]
+        return [Int64(response.epoch.rawValue), response.end.rawValue]
     }
 
     @Test func `an epoch ends where the next one begins, the last at the log's end`() {

@@ -223,7 +223,7 @@ import Testing
             try intake.checkWhole()
         } else {
             let damage = #expect(throws: LogDamage.self) { try intake.checkWhole() }
-            #expect(damage?.problem.contains("its end is missing") == true)
+            #expect(damage?.failure.contains("its end is missing") == true)
         }
     }
 

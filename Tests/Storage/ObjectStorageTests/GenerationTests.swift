@@ -165,18 +165,18 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
 
     @Test func `a rehearsal never takes over from a cluster that went on after it`() throws {
         let restored = world.bucket(incarnation: 2)
-        let isSilent = try world.run { [world] in
+        let isUnresponsive = try world.run { [world] in
             let standing = try await restored.ownership.confirm()
             for incarnation in [1, 2] as [UInt32] {
                 let point = RecoveryPointID(incarnation: incarnation, number: 1)
                 world.store.objects[point.key] = ByteSlice("root")
             }
             var watch = PredecessorWatch()
-            _ = try await watch.isSilent(in: restored, standing)
+            _ = try await watch.isUnresponsive(in: restored, standing)
             await world.platform.loops[0].sleep(nanoseconds: .seconds(48 * 3_600))
-            return try await watch.isSilent(in: restored, standing)
+            return try await watch.isUnresponsive(in: restored, standing)
         }
-        #expect(!isSilent)
+        #expect(!isUnresponsive)
     }
 
     @Test func `a predecessor counts as silent a day after its last generation`() throws {
@@ -185,7 +185,9 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
             var (watch, found) = (PredecessorWatch(), [Bool]())
             for step in 0..<5 {
                 if step == 2 { try await original.ownership.raise() }
-                found.append(try await watch.isSilent(in: restored, restored.ownership.confirm()))
+                found.append(
+                    try await watch.isUnresponsive(in: restored, restored.ownership.confirm())
+                )
                 await world.platform.loops[0].sleep(nanoseconds: .seconds(13 * 3_600))
             }
             return found

@@ -6,7 +6,7 @@ import Testing
 
 /// What a commit must not wait for: other batches, and the zeros of the next file.
 @Suite struct CommitLatencyTests {
-    private let harness = LogHarness.roomy()
+    private let harness = LogHarness.spacious()
 
     private func submit(_ kind: WALRecord.Kind, count: Int = 1, bytes: Int = 40) {
         let payload = ByteSlice([UInt8](repeating: 1, count: bytes))

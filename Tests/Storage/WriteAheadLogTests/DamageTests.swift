@@ -144,8 +144,8 @@ import Testing
     private static func makeImage(_ generator: inout SeededGenerator) throws -> Image {
         let harness = LogHarness(seed: generator.next())
         try harness.open()
-        let lives = 1 + generator.below(3)
-        for life in 0..<lives {
+        let incarnations = 1 + generator.below(3)
+        for incarnation in 0..<incarnations {
             for _ in 0..<5 + generator.below(50) {
                 for _ in 0...generator.below(3) { harness.submit(1 + generator.below(5)) }
                 harness.machine.settle()
@@ -156,7 +156,7 @@ import Testing
                 harness.log?.release(before: place.file - UInt64(generator.below(2)))
                 harness.machine.settle()
             }
-            if life < lives - 1 {
+            if incarnation < incarnations - 1 {
                 if generator.chance(1, in: 2) { _ = harness.close() }
                 try harness.open()
             }

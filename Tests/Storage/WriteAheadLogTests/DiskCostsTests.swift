@@ -33,7 +33,7 @@ import Testing
 
     @Test(arguments: [FaultyFileSystem.Operation.sync, .write])
     func `the WAL reports what its commits took`(in slow: FaultyFileSystem.Operation) throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         let log = try harness.open()
         #expect(log.diskCosts == DiskCosts())
         harness.charge(slow, 700_000)

@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test func `a log that has one file moves on to a new one`() throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         try harness.open()
         harness.write(20)
         #expect(erase(harness) == .done)

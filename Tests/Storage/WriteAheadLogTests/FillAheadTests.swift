@@ -7,7 +7,7 @@ import Testing
 @Suite struct FillAheadTests {
     /// A log that has filled a part of its second file.
     private func begun() throws -> LogHarness {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         try harness.open()
         for _ in 0..<100 where harness.sizes(".new").isEmpty { harness.write() }
         try #require(harness.sizes(".new").count == 1 && harness.logSizes.count == 1)
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test func `no commit is followed by much more than one piece of them`() throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         try harness.open()
         for _ in 0..<200 {
             let before = harness.files.usedBytes
@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test func `on a slow disk they take little more bandwidth than the log`() throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         let log = try harness.open()
         harness.charge(.write, .milliseconds(1))
         for _ in 0..<1_000 where harness.logSizes.count == 1 {

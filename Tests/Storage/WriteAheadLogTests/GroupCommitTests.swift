@@ -17,7 +17,7 @@ import Testing
     @Test func `whatever was submitted together shares one fdatasync and one wake of its loop`()
         throws
     {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         let log = try harness.open()
         let syncs = harness.files.syncs
         for _ in 0..<10 { harness.submit(2) }
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func `nothing is acknowledged before the fdatasync has returned`() throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         try harness.open()
         harness.files.failure = { [unowned harness] operation, _ in
             if operation == .sync { #expect(harness.acknowledged == 0) }
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test func `a log that was told not to sync writes all and syncs no batch`() throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         harness.configuration.syncs = false
         let log = try harness.open()
         let syncs = harness.files.syncs
@@ -95,9 +95,9 @@ import Testing
         /// Sends the requests that are due and sets those off again that were answered.
         func arrive() {
             let now = harness.machine.clock.now
-            let answered = inFlight - (harness.submitted.count - harness.acknowledged)
-            inFlight -= answered
-            for _ in 0..<answered { due.append(now + 20_000 + Int64(generator.below(300_000))) }
+            let responded = inFlight - (harness.submitted.count - harness.acknowledged)
+            inFlight -= responded
+            for _ in 0..<responded { due.append(now + 20_000 + Int64(generator.below(300_000))) }
             let ready = due.filter { $0 <= now }.count
             due.removeAll { $0 <= now }
             for _ in 0..<ready { harness.submit(1) }
@@ -111,7 +111,7 @@ import Testing
         _ count: Int,
         _ limit: UInt64
     ) throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         let log = try harness.open()
         let machine = harness.machine
         let producers = Producers(count, harness)

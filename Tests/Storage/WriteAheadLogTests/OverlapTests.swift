@@ -5,7 +5,7 @@ import Testing
 
 /// Several commits in flight: their order, their errors, and what a crash leaves of them.
 @Suite struct OverlapTests {
-    private let harness = LogHarness.roomy()
+    private let harness = LogHarness.spacious()
     private let path = "/wal/" + FileName.log(1)
 
     /// Opens a log with one durable batch, and starts so many more; returns all record numbers.

@@ -17,19 +17,19 @@ import Testing
     func `a power cut at any operation loses nothing acknowledged`(_ seed: Int) throws {
         // One power cut at each of the first operations of a life, and then wherever.
         for cut in 1...90 {
-            try Self.runLives(seed: UInt64(seed) << 16 | UInt64(cut), firstCut: cut)
+            try Self.runIncarnations(seed: UInt64(seed) << 16 | UInt64(cut), firstCut: cut)
         }
     }
 
-    private static func runLives(seed: UInt64, firstCut: Int) throws {
+    private static func runIncarnations(seed: UInt64, firstCut: Int) throws {
         var generator = SeededGenerator(seed: seed)
         let harness = LogHarness(seed: generator.next())
         // Half of the logs may be written by the loop that submits, and a third overlap commits.
         harness.configuration.inlineSyncNanoseconds = firstCut % 2 == 0 ? 0 : .max
         if (firstCut + Int(seed >> 16)) % 3 == 0 { harness.overlapAlways() }
         var released = 0
-        for life in 0..<3 {
-            harness.files.cutAt = life == 0 ? firstCut : 1 + generator.below(120)
+        for incarnation in 0..<3 {
+            harness.files.cutAt = incarnation == 0 ? firstCut : 1 + generator.below(120)
             let kept = harness.submitted
             let durable = harness.acknowledged
             if !restart(harness, &generator) { continue }

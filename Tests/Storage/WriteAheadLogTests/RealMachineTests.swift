@@ -60,7 +60,7 @@ import Testing
                 }
             }
             var total = 0
-            for await answered in group { total += answered }
+            for await responded in group { total += responded }
             #expect(total == producers * requests)
         }
         try await log.close()
@@ -83,7 +83,7 @@ import Testing
         _ requests: Int
     ) async -> Int {
         let loop = platform.loops[producer % platform.loops.count]
-        var answered = 0
+        var responded = 0
         for request in 1...requests {
             let payload = ByteSlice([UInt8](repeating: UInt8(request), count: 100 + producer * 97))
             let record = WALRecord(
@@ -98,14 +98,14 @@ import Testing
                     WALBatch(records: [record], loop: loop) { waiting.resume(returning: $0) }
                 )
             }
-            guard case .success(let places) = result else { return answered }
+            guard case .success(let places) = result else { return responded }
             do throws(WALError) {
                 let back = try log.read(places[0])
-                if back.array == payload.array { answered += 1 }
+                if back.array == payload.array { responded += 1 }
             } catch {
-                if case .released = error { answered += 1 }
+                if case .released = error { responded += 1 }
             }
         }
-        return answered
+        return responded
     }
 }

@@ -154,7 +154,7 @@ import Testing
     }
 
     @Test func `a file shorter than it was made is used as far as it goes`() throws {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         try harness.open()
         for _ in 0..<4 { harness.write(2) }
         // What is left shows that no batch followed.

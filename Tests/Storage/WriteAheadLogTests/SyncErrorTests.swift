@@ -9,7 +9,7 @@ import Testing
     enum Path: CaseIterable, Sendable { case worker, inline }
 
     private func harness(_ path: Path) throws -> LogHarness {
-        let harness = LogHarness.roomy()
+        let harness = LogHarness.spacious()
         harness.configuration.inlineSyncNanoseconds = path == .inline ? .max : 0
         try harness.open()
         // The first is always the worker's, which measures the disk.

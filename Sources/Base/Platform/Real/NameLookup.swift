@@ -5,13 +5,13 @@ import Synchronization
 /// Whoever asks while that lasts gets the same answer. There are as many as there are names that
 /// this process connects to.
 final class NameLookup: Sendable {
-    typealias Answer = Result<[SocketNames.Endpoint], NetworkError>
+    typealias LookupResult = Result<[SocketNames.Endpoint], NetworkError>
 
     private static let all = Mutex<[SocketAddress: NameLookup]>([:])
 
     private let address: SocketAddress
     private let worker = RealWorker(name: "name-lookup", clock: RealClock())
-    private let waiting = Mutex<[UnsafeContinuation<Answer, Never>]>([])
+    private let waiting = Mutex<[UnsafeContinuation<LookupResult, Never>]>([])
 
     private init(_ address: SocketAddress) { self.address = address }
 
@@ -30,19 +30,21 @@ final class NameLookup: Sendable {
         return try await withUnsafeContinuation { lookup.ask($0) }.get()
     }
 
-    private func ask(_ asking: UnsafeContinuation<Answer, Never>) {
+    private func ask(_ asking: UnsafeContinuation<LookupResult, Never>) {
         let isFirst = waiting.withLock { waiting in
             waiting.append(asking)
             return waiting.count == 1
         }
         guard isFirst else { return }
         worker.execute { [self] in
-            let answer = Answer { () throws(NetworkError) in try SocketNames.resolve(address) }
+            let response = LookupResult { () throws(NetworkError) in
+                try SocketNames.resolve(address)
+            }
             let all = waiting.withLock { waiting in
                 defer { waiting = [] }
                 return waiting
             }
-            for asking in all { asking.resume(returning: answer) }
+            for asking in all { asking.resume(returning: response) }
         }
     }
 }

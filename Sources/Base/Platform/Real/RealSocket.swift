@@ -320,7 +320,7 @@ final class RealSocket: Socket, @unchecked Sendable {
                     to: endpoint,
                     named: address,
                     on: loop,
-                    within: isLast ? nil : patience
+                    within: isLast ? nil : timeout
                 )
             } catch {
                 failure = error
@@ -331,7 +331,7 @@ final class RealSocket: Socket, @unchecked Sendable {
 
     /// How long an address may be silent while its name has others: a firewall may drop what is
     /// sent to one of them.
-    private static let patience = Int64.milliseconds(500)
+    private static let timeout = Int64.milliseconds(500)
     /// How often a connection is asked for: after seven seconds without a word it is given up.
     private static let retries: Int32 = 2
 

@@ -54,7 +54,7 @@ package struct ClusterLink: Sendable, Equatable {
     }
 
     /// Checks the name of a link or a credentials file, which can then be neither a path nor hidden.
-    package static func checkName(_ name: String, of subject: String) throws(MetadataProblem) {
+    package static func checkName(_ name: String, of subject: String) throws(MetadataError) {
         let isPlain = (try? MetadataController.checkName(name)) != nil
         guard isPlain, name.utf8.count <= maxNameBytes, name.first != ".", name.first != "-" else {
             throw .init(
@@ -65,7 +65,7 @@ package struct ClusterLink: Sendable, Equatable {
         }
     }
 
-    package func validate() throws(MetadataProblem) {
+    package func validate() throws(MetadataError) {
         try Self.checkName(name, of: "a link")
         if let credentials { try Self.checkName(credentials, of: "a credentials file") }
         guard (1...Self.maxAddresses).contains(bootstrap.count),
@@ -131,7 +131,7 @@ package struct NameFilter: Sendable, Equatable {
         return pattern[inPattern...].allSatisfy { $0 == star }
     }
 
-    package func validate() throws(MetadataProblem) {
+    package func validate() throws(MetadataError) {
         let all = include + exclude
         guard all.count <= Self.maxPatterns,
             all.allSatisfy({ (1...Self.maxPatternBytes).contains($0.utf8.count) })

@@ -10,34 +10,34 @@ extension MetadataController {
     /// Higher ids are not from a counter; following them would leave none for this cluster.
     private static let maxSourceProducerID: Int64 = 1 << 60
 
-    mutating func handle(_ command: LinkCommand) -> Decision<MetadataAnswer> {
+    mutating func handle(_ command: LinkCommand) -> Decision<MetadataResult> {
         if let refusal = LinkCommand.refusal(at: decided.featureLevel) {
-            return Decision(records: [], answer: .refused(refusal.outcome))
+            return Decision(records: [], result: .refused(refusal.outcome))
         }
         return switch command {
-        case .create(let link): one { (it) throws(MetadataProblem) in try it.create(link) }
+        case .create(let link): one { (it) throws(MetadataError) in try it.create(link) }
         case .replace(let old, let new):
-            one { (it) throws(MetadataProblem) in try it.replace(old, with: new) }
-        case .delete(let id): one { (it) throws(MetadataProblem) in try it.deleteLink(id) }
+            one { (it) throws(MetadataError) in try it.replace(old, with: new) }
+        case .delete(let id): one { (it) throws(MetadataError) in try it.deleteLink(id) }
         case .addTopics(let id, let mirrors):
-            each(mirrors) { (it, new) throws(MetadataProblem) in try it.add(new, to: id) }
+            each(mirrors) { (it, new) throws(MetadataError) in try it.add(new, to: id) }
         case .addPartitions(let growths):
-            each(growths) { (it, growth) throws(MetadataProblem) in try it.growMirror(growth) }
+            each(growths) { (it, growth) throws(MetadataError) in try it.growMirror(growth) }
         case .rejoin(let id, let topics):
-            one { (it) throws(MetadataProblem) in try it.rejoin(topics, to: id) }
-        case .transition(let steps): one { (it) throws(MetadataProblem) in try it.take(steps) }
+            one { (it) throws(MetadataError) in try it.rejoin(topics, to: id) }
+        case .transition(let steps): one { (it) throws(MetadataError) in try it.take(steps) }
         case .promotion(let id, let terms, let steps):
-            one { (it) throws(MetadataProblem) in try it.take(steps, on: terms, of: id) }
+            one { (it) throws(MetadataError) in try it.take(steps, on: terms, of: id) }
         case .reclaim(let id, let topics):
-            one { (it) throws(MetadataProblem) in try it.reclaim(topics, for: id) }
+            one { (it) throws(MetadataError) in try it.reclaim(topics, for: id) }
         case .fail(let id, let reason): one { $0.fail(id, reason) }
         case .raiseProducerIDs(let id): one { $0.raiseProducerIDs(above: id) }
         case .followRules(let id, let rules):
-            each(rules) { (it, rule) throws(MetadataProblem) in try it.follow(rule, for: id) }
+            each(rules) { (it, rule) throws(MetadataError) in try it.follow(rule, for: id) }
         case .adoptRules(let id, let rules):
-            each(rules) { (it, rule) throws(MetadataProblem) in try it.adopt(rule, for: id) }
+            each(rules) { (it, rule) throws(MetadataError) in try it.adopt(rule, for: id) }
         case .rememberBrokers(let link, let brokers):
-            one { (it) throws(MetadataProblem) in try it.remember(brokers, of: link) }
+            one { (it) throws(MetadataError) in try it.remember(brokers, of: link) }
         }
     }
 
@@ -47,7 +47,7 @@ extension MetadataController {
 
     // MARK: Links
 
-    private mutating func create(_ link: ClusterLink) throws(MetadataProblem) -> Decision<Void> {
+    private mutating func create(_ link: ClusterLink) throws(MetadataError) -> Decision<Void> {
         try link.validate()
         if link.retention != nil { try requireLevel4(for: "a link's retention") }
         try requireLevel(for: link)
@@ -67,7 +67,7 @@ extension MetadataController {
     private mutating func replace(
         _ old: ClusterLink,
         with new: ClusterLink
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         try new.validate()
         if new.retention != nil { try requireLevel4(for: "a link's retention") }
         try requireLevel(for: new)
@@ -84,7 +84,7 @@ extension MetadataController {
     private mutating func remember(
         _ brokers: [BrokerEndpoint],
         of known: ClusterLink
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard decided.featureLevel >= .level4 else {
             let subject = "remembering a source's brokers"
             throw .init(.invalidRequest, subject, needs: .level4, at: decided.featureLevel)
@@ -98,13 +98,13 @@ extension MetadataController {
         return decide(links: [.sourceBrokers(linkID: known.id, brokers)])
     }
 
-    private mutating func deleteLink(_ id: KafkaUUID) throws(MetadataProblem) -> Decision<Void> {
+    private mutating func deleteLink(_ id: KafkaUUID) throws(MetadataError) -> Decision<Void> {
         guard let link = decided.links[id] else { return decide(links: []) }
         try requirePromoted(link)
         return decide(links: [.removeLink(id: id)])
     }
 
-    private func requirePromoted(_ link: ClusterLink) throws(MetadataProblem) {
+    private func requirePromoted(_ link: ClusterLink) throws(MetadataError) {
         let mirrors = decided.topics(of: link).filter(\.mirror.isReadOnly)
         guard let first = mirrors.first else { return }
         throw .init(
@@ -114,7 +114,7 @@ extension MetadataController {
         )
     }
 
-    func link(_ id: KafkaUUID) throws(MetadataProblem) -> ClusterLink {
+    func link(_ id: KafkaUUID) throws(MetadataError) -> ClusterLink {
         guard let link = decided.links[id] else {
             throw .init(.resourceNotFound, "the link has been deleted")
         }
@@ -126,7 +126,7 @@ extension MetadataController {
     private mutating func add(
         _ new: LinkCommand.NewMirror,
         to linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         let (link, asked) = (try link(linkID), new.topic)
         guard decided.mirrored(asked.id) == nil else { return decide(links: []) }
         guard link.state == .active, InternalTopic(rawValue: asked.name) == nil,
@@ -140,7 +140,7 @@ extension MetadataController {
         // A refusal must leave nothing decided.
         var preview = self
         var records =
-            try new.replacing.map { (id) throws(MetadataProblem) in
+            try new.replacing.map { (id) throws(MetadataError) in
                 try preview.moveAside(id).records
             } ?? []
         let topic = NewTopic(
@@ -157,15 +157,15 @@ extension MetadataController {
             wasPrimary: new.replacing != nil
         )
         let rest: [MetadataRecord] = [
-            .epochFloor(topic: asked.name, max(floor, made.answer.epochFloor)),
+            .epochFloor(topic: asked.name, max(floor, made.result.epochFloor)),
             .link(.mirror(topicID: asked.id, mirror)),
         ]
         records += made.records + preview.decide(rest, ()).records
         self = preview
-        return Decision(records: records, answer: ())
+        return Decision(records: records, result: ())
     }
 
-    private mutating func moveAside(_ id: KafkaUUID) throws(MetadataProblem) -> Decision<Void> {
+    private mutating func moveAside(_ id: KafkaUUID) throws(MetadataError) -> Decision<Void> {
         guard let old = decided.mirrored(id),
             case .rejoining(_, _, mayMoveAside: true) = old.mirror.state
         else { throw .init(.invalidRequest, "only a rejoining topic is moved aside, on request") }
@@ -179,7 +179,7 @@ extension MetadataController {
 
     private mutating func growMirror(
         _ growth: MetadataCommand.PartitionGrowth
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard let topic = decided.topic(growth.topic), decided.mirrored(topic.id)?.isFetched == true
         else { throw .init(.invalidRequest, "\(growth.topic.quotedInput) is not being mirrored") }
         guard topic.partitions.count < growth.count else { return decide(links: []) }
@@ -194,7 +194,7 @@ extension MetadataController {
     private mutating func rejoin(
         _ topics: [LinkCommand.Rejoin],
         to linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         _ = try link(linkID)
         var records: [LinkRecord] = []
         for asked in topics {
@@ -230,7 +230,7 @@ extension MetadataController {
 
     private mutating func take(
         _ steps: [LinkCommand.Transition]
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         var records: [LinkRecord] = []
         var promotedIn: Set<KafkaUUID> = []
         for step in steps {
@@ -260,14 +260,14 @@ extension MetadataController {
             link.state = .promoted
             return LinkRecord.link(link)
         }
-        return Decision(records: taken + decide(links: endings).records, answer: ())
+        return Decision(records: taken + decide(links: endings).records, result: ())
     }
 
     private mutating func take(
         _ steps: [LinkCommand.Transition],
         on terms: PromotionTerms,
         of linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         try requireLevel4(for: "accepting a difference")
         _ = try link(linkID)
         let taken = try take(steps).records
@@ -275,21 +275,21 @@ extension MetadataController {
         guard !taken.isEmpty else { return decide(links: []) }
         return Decision(
             records: taken + decide(links: [.terms(linkID: linkID, terms)]).records,
-            answer: ()
+            result: ()
         )
     }
 
     private mutating func reclaim(
         _ topics: [String],
         for linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         try requireLevel4(for: "mirroring a promoted topic again")
         let link = try link(linkID)
         let released = topics.filter { decided.links.hasReleased($0, from: link) }
         return decide(links: released.map { .reclaimed(linkID: linkID, topic: $0) })
     }
 
-    private func requireLevel4(for subject: String) throws(MetadataProblem) {
+    private func requireLevel4(for subject: String) throws(MetadataError) {
         guard decided.featureLevel < .level4 else { return }
         throw .init(.invalidRequest, subject, needs: .level4, at: decided.featureLevel)
     }
@@ -325,7 +325,7 @@ extension MetadataController {
     }
 
     /// A restored cluster may be a rehearsal beside the original, so its links begin paused.
-    func restored(_ saved: LinkRecord) throws(MetadataProblem) -> LinkRecord {
+    func restored(_ saved: LinkRecord) throws(MetadataError) -> LinkRecord {
         if let refusal = LinkCommand.refusal(at: decided.featureLevel) { throw refusal }
         switch saved {
         case .terms, .released(_, _, .failedOver), .released(_, _, .promoted):
@@ -344,7 +344,7 @@ extension MetadataController {
 
 extension LinkCommand {
     /// Why there can be no such command at this level, if so.
-    package static func refusal(at level: FeatureLevel) -> MetadataProblem? {
+    package static func refusal(at level: FeatureLevel) -> MetadataError? {
         level < .level3 ? .init(.invalidRequest, "a link", needs: .level3, at: level) : nil
     }
 }

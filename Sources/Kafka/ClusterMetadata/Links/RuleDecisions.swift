@@ -4,7 +4,7 @@ import Security
 
 /// A link's changes of ACLs, quotas and users.
 extension MetadataController {
-    func requireLevel(for link: ClusterLink) throws(MetadataProblem) {
+    func requireLevel(for link: ClusterLink) throws(MetadataError) {
         guard link.extras.contains(.users), decided.featureLevel < .level4 else { return }
         throw .init(.invalidRequest, "copying users", needs: .level4, at: decided.featureLevel)
     }
@@ -13,7 +13,7 @@ extension MetadataController {
     mutating func follow(
         _ rule: SecurityRecord,
         for linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         let mark = try mark(of: rule, for: linkID)
         let (stored, owner) = (
             decided.security.stored(for: rule), decided.links.copiedRules.owner(of: rule)
@@ -44,7 +44,7 @@ extension MetadataController {
     mutating func adopt(
         _ rule: SecurityRecord,
         for linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
+    ) throws(MetadataError) -> Decision<Void> {
         guard decided.featureLevel >= .level4 else {
             throw .init(.invalidRequest, "adopting rules", needs: .level4, at: decided.featureLevel)
         }
@@ -60,7 +60,7 @@ extension MetadataController {
     private func mark(
         of rule: SecurityRecord,
         for linkID: KafkaUUID
-    ) throws(MetadataProblem) -> MetadataRecord {
+    ) throws(MetadataError) -> MetadataRecord {
         let link = try link(linkID)
         guard link.state == .active, let removal = CopiedRules.removal(of: rule) else {
             throw .init(.invalidRequest, "only an active link follows, and never a super user")

@@ -48,23 +48,23 @@ extension MetadataController {
         of topicID: KafkaUUID,
         on node: Int32,
         isMirror: Bool
-    ) throws(MetadataProblem) -> Decision<MetadataAnswer> {
+    ) throws(MetadataError) -> Decision<MetadataResult> {
         guard let topic = decided.topic(topicID) else {
             throw .init(.unknownTopicOrPartition, "there is no topic with the id \(topicID)")
         }
         guard decided.undoRetention > 0, !topic.isInternal else {
-            return Decision(records: [], answer: .act(0))
+            return Decision(records: [], result: .act(0))
         }
         guard var act = joinableAct(of: topicID, on: node, isMirror: isMirror) else {
             let id = decided.undo.nextID
             let kind: UndoAct.Kind = isMirror ? .mirrorStart : .recordDeletion(nodes: [node])
-            return Decision(records: add(kind, on: topic), answer: .act(id))
+            return Decision(records: add(kind, on: topic), result: .act(id))
         }
         if case .recordDeletion(let nodes) = act.kind, !nodes.contains(node) {
             act.kind = .recordDeletion(nodes: nodes + [node])
         }
         act.lastTime = max(act.lastTime, origin.time)
-        return Decision(records: decide(undo: [.act(act)]), answer: .act(act.id))
+        return Decision(records: decide(undo: [.act(act)]), result: .act(act.id))
     }
 
     private func joinableAct(of topicID: KafkaUUID, on node: Int32, isMirror: Bool) -> UndoAct? {
@@ -196,7 +196,7 @@ extension MetadataController {
     }
 
     /// Makes the oldest kept topics final until so many more partitions fit, if they then do.
-    mutating func yield(toPartitions more: Int) throws(MetadataProblem) -> [MetadataRecord] {
+    mutating func yield(toPartitions more: Int) throws(MetadataError) -> [MetadataRecord] {
         var excess = decided.partitionCount + more - settings.maxPartitions
         var yielding: [UndoAct] = []
         for act in excess > 0 ? decided.undo.all : [] where excess > 0 && act.state == .kept {

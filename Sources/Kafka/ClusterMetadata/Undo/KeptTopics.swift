@@ -42,7 +42,7 @@ extension MetadataController {
     /// Reassigns kept partitions off the draining nodes, since no client can see or move them.
     ///
     /// A partition gets fewer replicas if too few nodes stay.
-    package mutating func moveKeptReplicas() -> Decision<MetadataAnswer> {
+    package mutating func moveKeptReplicas() -> Decision<MetadataResult> {
         let staying = decided.brokers.filter { !$0.isDraining }
         let partitions = decided.keptTopics.flatMap(\.partitions)
         var left = Self.maxKeptMoves - partitions.count { $0.assignment.isReassigning }
@@ -58,6 +58,6 @@ extension MetadataController {
             let move = MetadataRecord.assignment(groupID: partition.groupID, old.retargeted(target))
             records += decide([move], ()).records
         }
-        return Decision(records: records, answer: .outcomes([]))
+        return Decision(records: records, result: .outcomes([]))
     }
 }

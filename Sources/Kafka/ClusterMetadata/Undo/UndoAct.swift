@@ -107,7 +107,7 @@ package enum UndoRecord: Sendable, Equatable {
 /// It needs ``FeatureLevel/level4``.
 package enum UndoCommand: Sendable, Equatable {
     /// Makes the act under which a node hides records, or finds one to join; the response is
-    /// ``MetadataAnswer/act(_:)``.
+    /// ``MetadataResult/act(_:)``.
     case deleteRecords(topicID: KafkaUUID, node: Int32, isMirror: Bool)
     /// Begins an undo. A deleted topic needs a `name`, and so does a compaction's copy that is to return.
     case begin(act: Int64, name: String?)

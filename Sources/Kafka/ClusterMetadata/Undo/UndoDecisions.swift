@@ -10,8 +10,8 @@ extension MetadataController {
     /// So many acts expire in one batch.
     private static let maxExpiries = 1_000
 
-    mutating func handle(_ command: UndoCommand, isRetry: Bool) -> Decision<MetadataAnswer> {
-        answer { (it) throws(MetadataProblem) in
+    mutating func handle(_ command: UndoCommand, isRetry: Bool) -> Decision<MetadataResult> {
+        result { (it) throws(MetadataError) in
             let level = it.decided.featureLevel
             guard level >= .level4 else {
                 throw .init(.invalidRequest, "undo", needs: .level4, at: level)
@@ -42,7 +42,7 @@ extension MetadataController {
                 let act = it.decided.undo[id].flatMap { $0.state == .kept ? $0 : nil }
                 records = act.map { it.finalize($0, .freeSpace) } ?? []
             }
-            return Decision(records: records, answer: .outcomes([.done]))
+            return Decision(records: records, result: .outcomes([.done]))
         }
     }
 
@@ -50,7 +50,7 @@ extension MetadataController {
         decided.undo.recentlyEnded.contains { $0.act.id == id && $0.ending == ending }
     }
 
-    private func act(_ id: Int64) throws(MetadataProblem) -> UndoAct {
+    private func act(_ id: Int64) throws(MetadataError) -> UndoAct {
         guard let act = decided.undo[id] else {
             throw .init(.resourceNotFound, "act \(id) is final or undone; see chronik undo list")
         }
@@ -68,7 +68,7 @@ extension MetadataController {
     private mutating func beginUndo(
         of act: UndoAct,
         as name: String?
-    ) throws(MetadataProblem) -> [MetadataRecord] {
+    ) throws(MetadataError) -> [MetadataRecord] {
         guard act.state != .undoing(name: name) else { return [] }
         try decided.checkUndo(of: act, as: name)
         var records: [MetadataRecord] = []
@@ -119,7 +119,7 @@ extension MetadataController {
     private mutating func purge(
         _ act: UndoAct,
         isTiered: Bool
-    ) throws(MetadataProblem) -> [MetadataRecord] {
+    ) throws(MetadataError) -> [MetadataRecord] {
         guard !act.isPurging else { return [] }
         let acts = decided.undo.purged(with: act)
         guard acts.allSatisfy({ $0.state == .kept }) else {
@@ -173,7 +173,7 @@ extension MetadataImage {
     }
 
     /// Throws why the undo cannot begin, with the remedy.
-    package func checkUndo(of act: UndoAct, as name: String?) throws(MetadataProblem) {
+    package func checkUndo(of act: UndoAct, as name: String?) throws(MetadataError) {
         guard act.state == .kept else {
             let state = act.isPurging ? "purged" : "being undone"
             throw .init(.invalidRequest, "act \(act.id) is \(state); see chronik undo list")
@@ -214,7 +214,7 @@ extension MetadataImage {
         try checkNotReserved(name)
     }
 
-    func checkNotReserved(_ name: String) throws(MetadataProblem) {
+    func checkNotReserved(_ name: String) throws(MetadataError) {
         guard let act = undo.reservation(of: name) else { return }
         throw .init(.topicAlreadyExists, "the undo of act \(act) is restoring topic '\(name)'")
     }

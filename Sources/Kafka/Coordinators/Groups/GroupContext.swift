@@ -69,7 +69,7 @@ final class GroupContext {
     }
 
     /// Whether the members' metadata may grow by `bytes`.
-    func hasRoom(for bytes: Int) -> Bool {
+    func hasCapacity(for bytes: Int) -> Bool {
         bytes <= 0
             || memory.bytes + bytes <= settings.memberBytes && settings.memberShare.admits(bytes)
     }

@@ -31,7 +31,7 @@ package enum GroupReply: Sendable, Equatable {
     /// The error code of one group's deletion.
     case delete(Int16)
     /// Why a request about saved positions has failed, if it has.
-    case undo(MetadataProblem?)
+    case undo(MetadataError?)
     /// The outcome of a link's ``GroupUpdate``.
     case followed(ErrorCode)
     /// The commits that came before have their outcome.

@@ -114,12 +114,12 @@ final class ShareSession {
     }
 
     private func count(_ sent: Accepted, _ codes: [(partition: Int32, code: Int16)]) {
-        var unanswered = sent
+        var outstanding = sent
         for (partition, code) in codes {
-            guard let ranges = unanswered.removeValue(forKey: partition) else { continue }
+            guard let ranges = outstanding.removeValue(forKey: partition) else { continue }
             outcomes.add(ranges, failure: code == 0 ? nil : .errorCode(code, "accepting"))
         }
-        count(unanswered, failure: .malformedResponse("it lacks an acknowledged partition"))
+        count(outstanding, failure: .malformedResponse("it lacks an acknowledged partition"))
     }
 
     private func count(_ sent: Accepted, failure: ClientError) {

@@ -43,7 +43,7 @@ package struct AddPartitionsToTxnResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         writer.write(throttleTimeMs)
         if version >= 4 {
@@ -87,7 +87,7 @@ package struct AddPartitionsToTxnResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(resultsByPartition.count, flexible: flexible)
@@ -116,7 +116,7 @@ package struct AddPartitionsToTxnResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             writer.write(partitionIndex)
             writer.write(partitionErrorCode)
@@ -147,7 +147,7 @@ package struct AddPartitionsToTxnResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             try writer.writeString(transactionalId, flexible: flexible)
             writer.writeCount(topicResults.count, flexible: flexible)

@@ -25,7 +25,7 @@ package struct AddRaftVoterResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)

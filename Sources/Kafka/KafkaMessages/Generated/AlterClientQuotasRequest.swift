@@ -30,7 +30,7 @@ package struct AlterClientQuotasRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.writeCount(entries.count, flexible: flexible)
         for place in entries.indices {
@@ -68,7 +68,7 @@ package struct AlterClientQuotasRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             writer.writeCount(entity.count, flexible: flexible)
             for place in entity.indices {
@@ -100,7 +100,7 @@ package struct AlterClientQuotasRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(entityType, flexible: flexible)
             if let value = entityName {
@@ -133,7 +133,7 @@ package struct AlterClientQuotasRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(key, flexible: flexible)
             writer.write(value)

@@ -28,7 +28,7 @@ package struct AlterClientQuotasResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.write(throttleTimeMs)
         writer.writeCount(entries.count, flexible: flexible)
@@ -63,7 +63,7 @@ package struct AlterClientQuotasResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             writer.write(errorCode)
             if let value = errorMessage {
@@ -98,7 +98,7 @@ package struct AlterClientQuotasResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(entityType, flexible: flexible)
             if let value = entityName {

@@ -30,7 +30,7 @@ package struct AlterConfigsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.writeCount(resources.count, flexible: flexible)
         for place in resources.indices {
@@ -65,7 +65,7 @@ package struct AlterConfigsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)
@@ -95,7 +95,7 @@ package struct AlterConfigsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(name, flexible: flexible)
             if let value = value {

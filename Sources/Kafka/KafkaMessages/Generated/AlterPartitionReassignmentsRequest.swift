@@ -34,7 +34,7 @@ package struct AlterPartitionReassignmentsRequest: KafkaRequest, Equatable, Send
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(timeoutMs)
         if version == 1 {
@@ -73,7 +73,7 @@ package struct AlterPartitionReassignmentsRequest: KafkaRequest, Equatable, Send
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -108,7 +108,7 @@ package struct AlterPartitionReassignmentsRequest: KafkaRequest, Equatable, Send
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             if let value = replicas {

@@ -36,7 +36,7 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         if version == 1 {
@@ -79,7 +79,7 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -110,7 +110,7 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.write(errorCode)

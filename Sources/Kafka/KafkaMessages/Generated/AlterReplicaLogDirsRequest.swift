@@ -28,7 +28,7 @@ package struct AlterReplicaLogDirsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.writeCount(dirs.count, flexible: flexible)
         for place in dirs.indices {
@@ -60,7 +60,7 @@ package struct AlterReplicaLogDirsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(path, flexible: flexible)
             writer.writeCount(topics.count, flexible: flexible)
@@ -94,7 +94,7 @@ package struct AlterReplicaLogDirsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

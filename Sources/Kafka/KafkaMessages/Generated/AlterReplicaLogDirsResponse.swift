@@ -28,7 +28,7 @@ package struct AlterReplicaLogDirsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.write(throttleTimeMs)
         writer.writeCount(results.count, flexible: flexible)
@@ -61,7 +61,7 @@ package struct AlterReplicaLogDirsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(topicName, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -90,7 +90,7 @@ package struct AlterReplicaLogDirsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             writer.write(partitionIndex)
             writer.write(errorCode)

@@ -30,7 +30,7 @@ package struct AlterShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendable 
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         try writer.writeString(groupId, flexible: flexible)
         writer.writeCount(topics.count, flexible: flexible)
@@ -63,7 +63,7 @@ package struct AlterShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -92,7 +92,7 @@ package struct AlterShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.write(startOffset)

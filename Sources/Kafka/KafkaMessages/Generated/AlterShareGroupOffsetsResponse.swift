@@ -32,7 +32,7 @@ package struct AlterShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendable
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -74,7 +74,7 @@ package struct AlterShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.write(topicId)
@@ -106,7 +106,7 @@ package struct AlterShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.write(errorCode)

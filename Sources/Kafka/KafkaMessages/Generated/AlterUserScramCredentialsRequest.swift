@@ -35,7 +35,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequest, Equatable, Sendab
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(deletions.count, flexible: flexible)
         for place in deletions.indices {
@@ -66,7 +66,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequest, Equatable, Sendab
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.write(mechanism)
@@ -98,7 +98,7 @@ package struct AlterUserScramCredentialsRequest: KafkaRequest, Equatable, Sendab
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.write(mechanism)

@@ -28,7 +28,7 @@ package struct AlterUserScramCredentialsResponse: KafkaMessage, Equatable, Senda
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.writeCount(results.count, flexible: flexible)
@@ -58,7 +58,7 @@ package struct AlterUserScramCredentialsResponse: KafkaMessage, Equatable, Senda
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(user, flexible: flexible)
             writer.write(errorCode)

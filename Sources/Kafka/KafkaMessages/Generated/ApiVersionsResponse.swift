@@ -66,7 +66,7 @@ package struct ApiVersionsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         writer.write(errorCode)
         writer.writeCount(apiKeys.count, flexible: flexible)
@@ -126,7 +126,7 @@ package struct ApiVersionsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             writer.write(apiKey)
             writer.write(minVersion)
@@ -155,7 +155,7 @@ package struct ApiVersionsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             try writer.writeString(name, flexible: flexible)
             writer.write(minVersion)
@@ -184,7 +184,7 @@ package struct ApiVersionsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             try writer.writeString(name, flexible: flexible)
             writer.write(maxVersionLevel)

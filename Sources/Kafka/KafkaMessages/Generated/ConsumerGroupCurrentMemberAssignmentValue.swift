@@ -39,7 +39,7 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: KafkaMessage, Equatabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(memberEpoch)
         writer.write(previousMemberEpoch)
@@ -93,7 +93,7 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: KafkaMessage, Equatabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             writer.writeCount(partitions.count, flexible: flexible)

@@ -30,7 +30,7 @@ package struct ConsumerGroupDescribeRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(groupIds.count, flexible: flexible)
         for element in groupIds {

@@ -55,7 +55,7 @@ package struct ConsumerGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable 
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         try writer.writeString(groupId, flexible: flexible)
         try writer.writeString(memberId, flexible: flexible)
@@ -134,7 +134,7 @@ package struct ConsumerGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             writer.writeCount(partitions.count, flexible: flexible)

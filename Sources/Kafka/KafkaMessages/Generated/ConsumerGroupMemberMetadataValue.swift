@@ -51,7 +51,7 @@ package struct ConsumerGroupMemberMetadataValue: KafkaMessage, Equatable, Sendab
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if let value = instanceId {
             try writer.writeString(value, flexible: flexible)
@@ -122,7 +122,7 @@ package struct ConsumerGroupMemberMetadataValue: KafkaMessage, Equatable, Sendab
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(sessionTimeoutMs)
             writer.writeCount(supportedProtocols.count, flexible: flexible)
@@ -151,7 +151,7 @@ package struct ConsumerGroupMemberMetadataValue: KafkaMessage, Equatable, Sendab
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeBytes(metadata, flexible: flexible)

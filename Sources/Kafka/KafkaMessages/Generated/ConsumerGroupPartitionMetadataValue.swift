@@ -26,7 +26,7 @@ package struct ConsumerGroupPartitionMetadataValue: KafkaMessage, Equatable, Sen
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
@@ -62,7 +62,7 @@ package struct ConsumerGroupPartitionMetadataValue: KafkaMessage, Equatable, Sen
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             try writer.writeString(topicName, flexible: flexible)
@@ -98,7 +98,7 @@ package struct ConsumerGroupPartitionMetadataValue: KafkaMessage, Equatable, Sen
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partition)
             writer.writeCount(racks.count, flexible: flexible)

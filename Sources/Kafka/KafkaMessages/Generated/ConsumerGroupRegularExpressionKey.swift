@@ -20,7 +20,7 @@ package struct ConsumerGroupRegularExpressionKey: KafkaMessage, Equatable, Senda
         regularExpression = try reader.readString(flexible: flexible, field: "RegularExpression")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(groupId, flexible: flexible)
         try writer.writeString(regularExpression, flexible: flexible)

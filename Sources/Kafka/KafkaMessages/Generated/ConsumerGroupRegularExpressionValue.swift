@@ -30,7 +30,7 @@ package struct ConsumerGroupRegularExpressionValue: KafkaMessage, Equatable, Sen
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(topics.count, flexible: flexible)
         for element in topics {

@@ -30,7 +30,7 @@ package struct ConsumerGroupTargetAssignmentMetadataValue: KafkaMessage, Equatab
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(assignmentEpoch)
         if flexible {

@@ -25,7 +25,7 @@ package struct ConsumerProtocolAssignment: KafkaMessage, Equatable, Sendable {
         userData = try reader.readBytes(flexible: flexible, nullable: true, field: "UserData")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         writer.writeCount(assignedPartitions.count, flexible: flexible)
         for place in assignedPartitions.indices {
@@ -57,7 +57,7 @@ package struct ConsumerProtocolAssignment: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = false
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

@@ -42,7 +42,7 @@ package struct ConsumerProtocolSubscription: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         writer.writeCount(topics.count, flexible: flexible)
         for element in topics {
@@ -91,7 +91,7 @@ package struct ConsumerProtocolSubscription: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = false
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

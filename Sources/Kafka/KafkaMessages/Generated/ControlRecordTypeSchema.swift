@@ -17,7 +17,7 @@ package struct ControlRecordTypeSchema: KafkaMessage, Equatable, Sendable {
         type = try reader.readInt16()
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         writer.write(type)
     }
 }

@@ -28,7 +28,7 @@ package struct CreateAclsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.writeCount(creations.count, flexible: flexible)
         for place in creations.indices {
@@ -65,7 +65,7 @@ package struct CreateAclsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)

@@ -38,7 +38,7 @@ package struct CreateDelegationTokenRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         if version == 3 {
             if let value = ownerPrincipalType {
@@ -88,7 +88,7 @@ package struct CreateDelegationTokenRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(principalType, flexible: flexible)
             try writer.writeString(principalName, flexible: flexible)

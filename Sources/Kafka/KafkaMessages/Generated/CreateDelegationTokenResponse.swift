@@ -45,7 +45,7 @@ package struct CreateDelegationTokenResponse: KafkaMessage, Equatable, Sendable 
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(errorCode)
         try writer.writeString(principalType, flexible: flexible)

@@ -32,7 +32,7 @@ package struct CreatePartitionsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
@@ -69,7 +69,7 @@ package struct CreatePartitionsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(name, flexible: flexible)
             writer.write(count)
@@ -107,7 +107,7 @@ package struct CreatePartitionsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.writeCount(brokerIds.count, flexible: flexible)
             for element in brokerIds {

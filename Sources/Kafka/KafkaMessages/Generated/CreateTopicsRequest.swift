@@ -34,7 +34,7 @@ package struct CreateTopicsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 5
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
@@ -84,7 +84,7 @@ package struct CreateTopicsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             try writer.writeString(name, flexible: flexible)
             writer.write(numPartitions)
@@ -124,7 +124,7 @@ package struct CreateTopicsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             writer.write(partitionIndex)
             writer.writeCount(brokerIds.count, flexible: flexible)
@@ -153,7 +153,7 @@ package struct CreateTopicsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             try writer.writeString(name, flexible: flexible)
             if let value = value {

@@ -30,7 +30,7 @@ package struct CreateTopicsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 5
         if version >= 2 {
             writer.write(throttleTimeMs)
@@ -95,7 +95,7 @@ package struct CreateTopicsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             try writer.writeString(name, flexible: flexible)
             if version == 7 {
@@ -161,7 +161,7 @@ package struct CreateTopicsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             try writer.writeString(name, flexible: flexible)
             if let value = value {

@@ -25,7 +25,7 @@ package struct DefaultPrincipalData: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         try writer.writeString(type, flexible: flexible)
         try writer.writeString(name, flexible: flexible)

@@ -28,7 +28,7 @@ package struct DeleteAclsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.writeCount(filters.count, flexible: flexible)
         for place in filters.indices {
@@ -65,7 +65,7 @@ package struct DeleteAclsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(resourceTypeFilter)
             if let value = resourceNameFilter {

@@ -28,7 +28,7 @@ package struct DeleteAclsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(throttleTimeMs)
         writer.writeCount(filterResults.count, flexible: flexible)
@@ -63,7 +63,7 @@ package struct DeleteAclsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(errorCode)
             if let value = errorMessage {
@@ -112,7 +112,7 @@ package struct DeleteAclsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(errorCode)
             if let value = errorMessage {

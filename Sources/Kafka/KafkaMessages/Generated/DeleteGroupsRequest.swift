@@ -28,7 +28,7 @@ package struct DeleteGroupsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.writeCount(groupsNames.count, flexible: flexible)
         for element in groupsNames {

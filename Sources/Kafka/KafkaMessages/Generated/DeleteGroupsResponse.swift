@@ -28,7 +28,7 @@ package struct DeleteGroupsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.write(throttleTimeMs)
         writer.writeCount(results.count, flexible: flexible)
@@ -56,7 +56,7 @@ package struct DeleteGroupsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(groupId, flexible: flexible)
             writer.write(errorCode)

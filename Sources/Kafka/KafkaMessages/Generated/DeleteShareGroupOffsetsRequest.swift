@@ -30,7 +30,7 @@ package struct DeleteShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendable
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         try writer.writeString(groupId, flexible: flexible)
         writer.writeCount(topics.count, flexible: flexible)
@@ -56,7 +56,7 @@ package struct DeleteShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             if flexible {

@@ -32,7 +32,7 @@ package struct DeleteShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -71,7 +71,7 @@ package struct DeleteShareGroupOffsetsResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.write(topicId)

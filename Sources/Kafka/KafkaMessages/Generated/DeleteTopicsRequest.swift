@@ -41,7 +41,7 @@ package struct DeleteTopicsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 4
         if version == 6 {
             writer.writeCount(topics.count, flexible: flexible)
@@ -80,7 +80,7 @@ package struct DeleteTopicsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 4
             if let value = name {
                 try writer.writeString(value, flexible: flexible)

@@ -30,7 +30,7 @@ package struct DeleteTopicsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 4
         if version >= 1 {
             writer.write(throttleTimeMs)
@@ -68,7 +68,7 @@ package struct DeleteTopicsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 4
             if let value = name {
                 try writer.writeString(value, flexible: flexible)

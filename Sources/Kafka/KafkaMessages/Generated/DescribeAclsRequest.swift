@@ -35,7 +35,7 @@ package struct DescribeAclsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(resourceTypeFilter)
         if let value = resourceNameFilter {

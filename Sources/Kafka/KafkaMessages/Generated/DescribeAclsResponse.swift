@@ -32,7 +32,7 @@ package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -76,7 +76,7 @@ package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)
@@ -111,7 +111,7 @@ package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(principal, flexible: flexible)
             try writer.writeString(host, flexible: flexible)

@@ -30,7 +30,7 @@ package struct DescribeClientQuotasRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.writeCount(components.count, flexible: flexible)
         for place in components.indices {
@@ -60,7 +60,7 @@ package struct DescribeClientQuotasRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(entityType, flexible: flexible)
             writer.write(matchType)

@@ -33,7 +33,7 @@ package struct DescribeClientQuotasResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -83,7 +83,7 @@ package struct DescribeClientQuotasResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             writer.writeCount(entity.count, flexible: flexible)
             for place in entity.indices {
@@ -115,7 +115,7 @@ package struct DescribeClientQuotasResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(entityType, flexible: flexible)
             if let value = entityName {
@@ -146,7 +146,7 @@ package struct DescribeClientQuotasResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(key, flexible: flexible)
             writer.write(value)

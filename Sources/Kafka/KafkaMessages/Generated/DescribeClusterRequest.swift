@@ -31,7 +31,7 @@ package struct DescribeClusterRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(Int8(includeClusterAuthorizedOperations ? 1 : 0))
         if version >= 1 {

@@ -36,7 +36,7 @@ package struct DescribeConfigsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         writer.writeCount(resources.count, flexible: flexible)
         for place in resources.indices {
@@ -83,7 +83,7 @@ package struct DescribeConfigsRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)

@@ -28,7 +28,7 @@ package struct DescribeConfigsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         writer.write(throttleTimeMs)
         writer.writeCount(results.count, flexible: flexible)
@@ -67,7 +67,7 @@ package struct DescribeConfigsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             writer.write(errorCode)
             if let value = errorMessage {
@@ -133,7 +133,7 @@ package struct DescribeConfigsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             try writer.writeString(name, flexible: flexible)
             if let value = value {
@@ -191,7 +191,7 @@ package struct DescribeConfigsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             try writer.writeString(name, flexible: flexible)
             if let value = value {

@@ -29,7 +29,7 @@ package struct DescribeDelegationTokenRequest: KafkaRequest, Equatable, Sendable
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         if let value = owners {
             writer.writeCount(value.count, flexible: flexible)
@@ -61,7 +61,7 @@ package struct DescribeDelegationTokenRequest: KafkaRequest, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(principalType, flexible: flexible)
             try writer.writeString(principalName, flexible: flexible)

@@ -30,7 +30,7 @@ package struct DescribeDelegationTokenResponse: KafkaMessage, Equatable, Sendabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(errorCode)
         writer.writeCount(tokens.count, flexible: flexible)
@@ -84,7 +84,7 @@ package struct DescribeDelegationTokenResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(principalType, flexible: flexible)
             try writer.writeString(principalName, flexible: flexible)
@@ -125,7 +125,7 @@ package struct DescribeDelegationTokenResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(principalType, flexible: flexible)
             try writer.writeString(principalName, flexible: flexible)

@@ -32,7 +32,7 @@ package struct DescribeGroupsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 5
         writer.writeCount(groups.count, flexible: flexible)
         for element in groups {

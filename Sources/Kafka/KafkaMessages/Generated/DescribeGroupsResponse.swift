@@ -30,7 +30,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 5
         if version >= 1 {
             writer.write(throttleTimeMs)
@@ -81,7 +81,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             writer.write(errorCode)
             if version == 6 {
@@ -135,7 +135,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 5
             try writer.writeString(memberId, flexible: flexible)
             if version >= 4 {

@@ -32,7 +32,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         writer.write(throttleTimeMs)
         if version >= 3 {
@@ -82,7 +82,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(errorCode)
             try writer.writeString(logDir, flexible: flexible)
@@ -126,7 +126,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -159,7 +159,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 2
             writer.write(partitionIndex)
             writer.write(partitionSize)

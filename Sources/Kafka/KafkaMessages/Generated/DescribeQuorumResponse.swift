@@ -41,7 +41,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(errorCode)
         if version == 2 {
@@ -95,7 +95,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(replicaId)
             if version == 2 {
@@ -135,7 +135,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -188,7 +188,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.write(errorCode)
@@ -238,7 +238,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(nodeId)
             writer.writeCount(listeners.count, flexible: flexible)
@@ -269,7 +269,7 @@ package struct DescribeQuorumResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             try writer.writeString(host, flexible: flexible)

@@ -28,7 +28,7 @@ package struct DescribeShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendab
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(groups.count, flexible: flexible)
         for place in groups.indices {
@@ -61,7 +61,7 @@ package struct DescribeShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendab
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(groupId, flexible: flexible)
             if let value = topics {
@@ -100,7 +100,7 @@ package struct DescribeShareGroupOffsetsRequest: KafkaRequest, Equatable, Sendab
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

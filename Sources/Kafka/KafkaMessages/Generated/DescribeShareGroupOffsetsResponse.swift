@@ -28,7 +28,7 @@ package struct DescribeShareGroupOffsetsResponse: KafkaMessage, Equatable, Senda
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.writeCount(groups.count, flexible: flexible)
@@ -65,7 +65,7 @@ package struct DescribeShareGroupOffsetsResponse: KafkaMessage, Equatable, Senda
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(groupId, flexible: flexible)
             writer.writeCount(topics.count, flexible: flexible)
@@ -108,7 +108,7 @@ package struct DescribeShareGroupOffsetsResponse: KafkaMessage, Equatable, Senda
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.write(topicId)
@@ -148,7 +148,7 @@ package struct DescribeShareGroupOffsetsResponse: KafkaMessage, Equatable, Senda
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.write(startOffset)

@@ -34,7 +34,7 @@ package struct DescribeTopicPartitionsRequest: KafkaRequest, Equatable, Sendable
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
@@ -67,7 +67,7 @@ package struct DescribeTopicPartitionsRequest: KafkaRequest, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             if flexible {
@@ -92,7 +92,7 @@ package struct DescribeTopicPartitionsRequest: KafkaRequest, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.write(partitionIndex)

@@ -32,7 +32,7 @@ package struct DescribeTopicPartitionsResponse: KafkaMessage, Equatable, Sendabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.writeCount(topics.count, flexible: flexible)
@@ -80,7 +80,7 @@ package struct DescribeTopicPartitionsResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(errorCode)
             if let value = name {
@@ -159,7 +159,7 @@ package struct DescribeTopicPartitionsResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(errorCode)
             writer.write(partitionIndex)
@@ -217,7 +217,7 @@ package struct DescribeTopicPartitionsResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topicName, flexible: flexible)
             writer.write(partitionIndex)

@@ -28,7 +28,7 @@ package struct DescribeTransactionsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(transactionalIds.count, flexible: flexible)
         for element in transactionalIds {

@@ -29,7 +29,7 @@ package struct DescribeUserScramCredentialsRequest: KafkaRequest, Equatable, Sen
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if let value = users {
             writer.writeCount(value.count, flexible: flexible)
@@ -59,7 +59,7 @@ package struct DescribeUserScramCredentialsRequest: KafkaRequest, Equatable, Sen
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             if flexible {

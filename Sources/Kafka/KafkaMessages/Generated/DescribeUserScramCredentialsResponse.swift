@@ -32,7 +32,7 @@ package struct DescribeUserScramCredentialsResponse: KafkaMessage, Equatable, Se
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -76,7 +76,7 @@ package struct DescribeUserScramCredentialsResponse: KafkaMessage, Equatable, Se
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(user, flexible: flexible)
             writer.write(errorCode)
@@ -112,7 +112,7 @@ package struct DescribeUserScramCredentialsResponse: KafkaMessage, Equatable, Se
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(mechanism)
             writer.write(iterations)

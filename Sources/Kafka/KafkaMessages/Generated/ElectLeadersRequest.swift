@@ -35,7 +35,7 @@ package struct ElectLeadersRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         if version >= 1 {
             writer.write(electionType)
@@ -79,7 +79,7 @@ package struct ElectLeadersRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

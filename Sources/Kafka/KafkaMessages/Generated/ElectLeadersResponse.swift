@@ -32,7 +32,7 @@ package struct ElectLeadersResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.write(throttleTimeMs)
         if version >= 1 {
@@ -68,7 +68,7 @@ package struct ElectLeadersResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitionResult.count, flexible: flexible)
@@ -99,7 +99,7 @@ package struct ElectLeadersResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 2
             writer.write(partitionId)
             writer.write(errorCode)

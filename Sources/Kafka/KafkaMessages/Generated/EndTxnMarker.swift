@@ -17,7 +17,7 @@ package struct EndTxnMarker: KafkaMessage, Equatable, Sendable {
         coordinatorEpoch = try reader.readInt32()
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         writer.write(coordinatorEpoch)
     }
 }

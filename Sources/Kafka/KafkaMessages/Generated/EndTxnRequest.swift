@@ -29,7 +29,7 @@ package struct EndTxnRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         try writer.writeString(transactionalId, flexible: flexible)
         writer.write(producerId)

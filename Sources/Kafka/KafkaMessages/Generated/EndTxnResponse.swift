@@ -31,7 +31,7 @@ package struct EndTxnResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         writer.write(throttleTimeMs)
         writer.write(errorCode)

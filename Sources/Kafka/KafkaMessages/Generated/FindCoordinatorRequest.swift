@@ -38,7 +38,7 @@ package struct FindCoordinatorRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         if version <= 3 {
             try writer.writeString(key, flexible: flexible)

@@ -52,7 +52,7 @@ package struct FindCoordinatorResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         if version >= 1 {
             writer.write(throttleTimeMs)
@@ -112,7 +112,7 @@ package struct FindCoordinatorResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             try writer.writeString(key, flexible: flexible)
             writer.write(nodeId)

@@ -23,7 +23,7 @@ package struct GetTelemetrySubscriptionsRequest: KafkaRequest, Equatable, Sendab
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(clientInstanceId)
         if flexible {

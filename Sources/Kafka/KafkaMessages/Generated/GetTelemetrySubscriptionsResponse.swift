@@ -47,7 +47,7 @@ package struct GetTelemetrySubscriptionsResponse: KafkaMessage, Equatable, Senda
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)

@@ -18,7 +18,7 @@ package struct GroupMetadataKey: KafkaMessage, Equatable, Sendable {
         group = try reader.readString(flexible: flexible, field: "group")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(group, flexible: flexible)
     }

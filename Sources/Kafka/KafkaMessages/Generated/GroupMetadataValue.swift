@@ -38,7 +38,7 @@ package struct GroupMetadataValue: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         try writer.writeString(protocolType, flexible: flexible)
         writer.write(generation)
@@ -98,7 +98,7 @@ package struct GroupMetadataValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             try writer.writeString(memberId, flexible: flexible)
             if version >= 3 {

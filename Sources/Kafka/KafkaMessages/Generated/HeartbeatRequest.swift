@@ -31,7 +31,7 @@ package struct HeartbeatRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         try writer.writeString(groupId, flexible: flexible)
         writer.write(generationId)

@@ -25,7 +25,7 @@ package struct HeartbeatResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         if version >= 1 {
             writer.write(throttleTimeMs)

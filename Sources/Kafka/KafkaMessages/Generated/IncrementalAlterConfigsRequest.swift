@@ -30,7 +30,7 @@ package struct IncrementalAlterConfigsRequest: KafkaRequest, Equatable, Sendable
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.writeCount(resources.count, flexible: flexible)
         for place in resources.indices {
@@ -65,7 +65,7 @@ package struct IncrementalAlterConfigsRequest: KafkaRequest, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)
@@ -97,7 +97,7 @@ package struct IncrementalAlterConfigsRequest: KafkaRequest, Equatable, Sendable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(name, flexible: flexible)
             writer.write(configOperation)

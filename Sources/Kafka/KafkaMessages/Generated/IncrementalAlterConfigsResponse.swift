@@ -28,7 +28,7 @@ package struct IncrementalAlterConfigsResponse: KafkaMessage, Equatable, Sendabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.write(throttleTimeMs)
         writer.writeCount(responses.count, flexible: flexible)
@@ -60,7 +60,7 @@ package struct IncrementalAlterConfigsResponse: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             writer.write(errorCode)
             if let value = errorMessage {

@@ -41,7 +41,7 @@ package struct InitProducerIdRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 2
         if let value = transactionalId {
             try writer.writeString(value, flexible: flexible)

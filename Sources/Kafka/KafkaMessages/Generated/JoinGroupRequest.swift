@@ -48,7 +48,7 @@ package struct JoinGroupRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 6
         try writer.writeString(groupId, flexible: flexible)
         writer.write(sessionTimeoutMs)
@@ -101,7 +101,7 @@ package struct JoinGroupRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 6
             try writer.writeString(name, flexible: flexible)
             writer.writeBytes(metadata, flexible: flexible)

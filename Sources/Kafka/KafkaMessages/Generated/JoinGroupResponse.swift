@@ -48,7 +48,7 @@ package struct JoinGroupResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 6
         if version >= 2 {
             writer.write(throttleTimeMs)
@@ -104,7 +104,7 @@ package struct JoinGroupResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 6
             try writer.writeString(memberId, flexible: flexible)
             if version >= 5 {

@@ -36,7 +36,7 @@ package struct LeaveGroupRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 4
         try writer.writeString(groupId, flexible: flexible)
         if version <= 2 {
@@ -79,7 +79,7 @@ package struct LeaveGroupRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 4
             try writer.writeString(memberId, flexible: flexible)
             if let value = groupInstanceId {

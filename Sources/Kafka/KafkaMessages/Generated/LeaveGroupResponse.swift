@@ -34,7 +34,7 @@ package struct LeaveGroupResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 4
         if version >= 1 {
             writer.write(throttleTimeMs)
@@ -69,7 +69,7 @@ package struct LeaveGroupResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 4
             try writer.writeString(memberId, flexible: flexible)
             if let value = groupInstanceId {

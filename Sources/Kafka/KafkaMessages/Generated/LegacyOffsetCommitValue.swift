@@ -22,7 +22,7 @@ package struct LegacyOffsetCommitValue: KafkaMessage, Equatable, Sendable {
         commitTimestamp = try reader.readInt64()
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         writer.write(offset)
         try writer.writeString(metadata, flexible: flexible)

@@ -30,7 +30,7 @@ package struct ListConfigResourcesRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if version == 1 {
             writer.writeCount(resourceTypes.count, flexible: flexible)

@@ -39,7 +39,7 @@ package struct ListGroupsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         if version >= 4 {
             writer.writeCount(statesFilter.count, flexible: flexible)

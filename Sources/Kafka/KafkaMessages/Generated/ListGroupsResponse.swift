@@ -32,7 +32,7 @@ package struct ListGroupsResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 3
         if version >= 1 {
             writer.write(throttleTimeMs)
@@ -71,7 +71,7 @@ package struct ListGroupsResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 3
             try writer.writeString(groupId, flexible: flexible)
             try writer.writeString(protocolType, flexible: flexible)

@@ -31,7 +31,7 @@ package struct ListPartitionReassignmentsRequest: KafkaRequest, Equatable, Senda
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(timeoutMs)
         if let value = topics {
@@ -69,7 +69,7 @@ package struct ListPartitionReassignmentsRequest: KafkaRequest, Equatable, Senda
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitionIndexes.count, flexible: flexible)

@@ -32,7 +32,7 @@ package struct ListPartitionReassignmentsResponse: KafkaMessage, Equatable, Send
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -72,7 +72,7 @@ package struct ListPartitionReassignmentsResponse: KafkaMessage, Equatable, Send
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -120,7 +120,7 @@ package struct ListPartitionReassignmentsResponse: KafkaMessage, Equatable, Send
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.writeCount(replicas.count, flexible: flexible)

@@ -43,7 +43,7 @@ package struct ListTransactionsRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(stateFilters.count, flexible: flexible)
         for element in stateFilters {

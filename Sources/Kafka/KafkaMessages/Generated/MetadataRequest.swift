@@ -41,7 +41,7 @@ package struct MetadataRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 9
         if let value = topics {
             writer.writeCount(value.count, flexible: flexible)
@@ -94,7 +94,7 @@ package struct MetadataRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             if version >= 10 {
                 writer.write(topicId)

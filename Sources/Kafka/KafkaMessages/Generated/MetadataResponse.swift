@@ -53,7 +53,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 9
         if version >= 3 {
             writer.write(throttleTimeMs)
@@ -110,7 +110,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(nodeId)
             try writer.writeString(host, flexible: flexible)
@@ -164,7 +164,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(errorCode)
             if let value = name {
@@ -238,7 +238,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(errorCode)
             writer.write(partitionIndex)

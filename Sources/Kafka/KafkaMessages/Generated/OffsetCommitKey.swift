@@ -22,7 +22,7 @@ package struct OffsetCommitKey: KafkaMessage, Equatable, Sendable {
         partition = try reader.readInt32()
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(group, flexible: flexible)
         try writer.writeString(topic, flexible: flexible)

@@ -42,7 +42,7 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 8
         try writer.writeString(groupId, flexible: flexible)
         writer.write(generationIdOrMemberEpoch)
@@ -97,7 +97,7 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 8
             if version <= 9 {
                 try writer.writeString(name, flexible: flexible)
@@ -137,7 +137,7 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 8
             writer.write(partitionIndex)
             writer.write(committedOffset)

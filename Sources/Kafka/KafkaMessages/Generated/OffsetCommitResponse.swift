@@ -30,7 +30,7 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 8
         if version >= 3 {
             writer.write(throttleTimeMs)
@@ -71,7 +71,7 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 8
             if version <= 9 {
                 try writer.writeString(name, flexible: flexible)
@@ -105,7 +105,7 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 8
             writer.write(partitionIndex)
             writer.write(errorCode)

@@ -42,7 +42,7 @@ package struct OffsetCommitValue: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         writer.write(offset)
         if version >= 3 {

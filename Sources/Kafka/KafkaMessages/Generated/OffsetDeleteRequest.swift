@@ -27,7 +27,7 @@ package struct OffsetDeleteRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(groupId, flexible: flexible)
         writer.writeCount(topics.count, flexible: flexible)
@@ -54,7 +54,7 @@ package struct OffsetDeleteRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = false
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -74,7 +74,7 @@ package struct OffsetDeleteRequest: KafkaRequest, Equatable, Sendable {
             partitionIndex = try reader.readInt32()
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             writer.write(partitionIndex)
         }
     }

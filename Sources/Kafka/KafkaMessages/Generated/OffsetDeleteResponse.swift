@@ -27,7 +27,7 @@ package struct OffsetDeleteResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         writer.write(errorCode)
         writer.write(throttleTimeMs)
@@ -55,7 +55,7 @@ package struct OffsetDeleteResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = false
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -77,7 +77,7 @@ package struct OffsetDeleteResponse: KafkaMessage, Equatable, Sendable {
             errorCode = try reader.readInt16()
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             writer.write(partitionIndex)
             writer.write(errorCode)
         }

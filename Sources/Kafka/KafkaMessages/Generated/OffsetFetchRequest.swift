@@ -48,7 +48,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 6
         if version <= 7 {
             try writer.writeString(groupId, flexible: flexible)
@@ -112,7 +112,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 6
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitionIndexes.count, flexible: flexible)
@@ -155,7 +155,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 6
             try writer.writeString(groupId, flexible: flexible)
             if version >= 9 {
@@ -211,7 +211,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 6
             if version <= 9 {
                 try writer.writeString(name, flexible: flexible)

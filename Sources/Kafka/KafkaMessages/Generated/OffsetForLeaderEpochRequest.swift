@@ -32,7 +32,7 @@ package struct OffsetForLeaderEpochRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         if version >= 3 {
             writer.write(replicaId)
@@ -67,7 +67,7 @@ package struct OffsetForLeaderEpochRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -98,7 +98,7 @@ package struct OffsetForLeaderEpochRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             writer.write(partition)
             writer.write(currentLeaderEpoch)

@@ -28,7 +28,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 4
         writer.write(throttleTimeMs)
         writer.writeCount(topics.count, flexible: flexible)
@@ -61,7 +61,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -94,7 +94,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 4
             writer.write(errorCode)
             writer.write(partition)

@@ -27,7 +27,7 @@ package struct RemoveRaftVoterRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if let value = clusterId {
             try writer.writeString(value, flexible: flexible)

@@ -25,7 +25,7 @@ package struct RenewDelegationTokenResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.write(errorCode)
         writer.write(expiryTimestampMs)

@@ -23,7 +23,7 @@ package struct SaslAuthenticateRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.writeBytes(authBytes, flexible: flexible)
         if flexible {

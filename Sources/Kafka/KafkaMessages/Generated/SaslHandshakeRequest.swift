@@ -20,7 +20,7 @@ package struct SaslHandshakeRequest: KafkaRequest, Equatable, Sendable {
         mechanism = try reader.readString(flexible: flexible, field: "Mechanism")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(mechanism, flexible: flexible)
     }

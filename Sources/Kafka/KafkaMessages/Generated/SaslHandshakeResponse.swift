@@ -25,7 +25,7 @@ package struct SaslHandshakeResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         writer.write(errorCode)
         writer.writeCount(mechanisms.count, flexible: flexible)

@@ -38,7 +38,7 @@ package struct ShareAcknowledgeRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if let value = groupId {
             try writer.writeString(value, flexible: flexible)
@@ -89,7 +89,7 @@ package struct ShareAcknowledgeRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -123,7 +123,7 @@ package struct ShareAcknowledgeRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(partitionIndex)
             writer.writeCount(acknowledgementBatches.count, flexible: flexible)
@@ -159,7 +159,7 @@ package struct ShareAcknowledgeRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(firstOffset)
             writer.write(lastOffset)

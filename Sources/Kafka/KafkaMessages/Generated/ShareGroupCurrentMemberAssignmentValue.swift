@@ -32,7 +32,7 @@ package struct ShareGroupCurrentMemberAssignmentValue: KafkaMessage, Equatable, 
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(memberEpoch)
         writer.write(previousMemberEpoch)
@@ -67,7 +67,7 @@ package struct ShareGroupCurrentMemberAssignmentValue: KafkaMessage, Equatable, 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             writer.writeCount(partitions.count, flexible: flexible)

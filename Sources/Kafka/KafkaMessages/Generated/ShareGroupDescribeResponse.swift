@@ -28,7 +28,7 @@ package struct ShareGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.writeCount(groups.count, flexible: flexible)
@@ -63,7 +63,7 @@ package struct ShareGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             try writer.writeString(topicName, flexible: flexible)
@@ -96,7 +96,7 @@ package struct ShareGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.writeCount(topicPartitions.count, flexible: flexible)
             for place in topicPartitions.indices {
@@ -143,7 +143,7 @@ package struct ShareGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(errorCode)
             if let value = errorMessage {
@@ -199,7 +199,7 @@ package struct ShareGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(memberId, flexible: flexible)
             if let value = rackId {

@@ -37,7 +37,7 @@ package struct ShareGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         try writer.writeString(groupId, flexible: flexible)
         try writer.writeString(memberId, flexible: flexible)

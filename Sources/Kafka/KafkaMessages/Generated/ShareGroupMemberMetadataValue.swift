@@ -32,7 +32,7 @@ package struct ShareGroupMemberMetadataValue: KafkaMessage, Equatable, Sendable 
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if let value = rackId {
             try writer.writeString(value, flexible: flexible)

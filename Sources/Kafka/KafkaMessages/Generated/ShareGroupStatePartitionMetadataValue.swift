@@ -40,7 +40,7 @@ package struct ShareGroupStatePartitionMetadataValue: KafkaMessage, Equatable, S
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(initializingTopics.count, flexible: flexible)
         for place in initializingTopics.indices {
@@ -82,7 +82,7 @@ package struct ShareGroupStatePartitionMetadataValue: KafkaMessage, Equatable, S
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             try writer.writeString(topicName, flexible: flexible)
@@ -112,7 +112,7 @@ package struct ShareGroupStatePartitionMetadataValue: KafkaMessage, Equatable, S
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             try writer.writeString(topicName, flexible: flexible)

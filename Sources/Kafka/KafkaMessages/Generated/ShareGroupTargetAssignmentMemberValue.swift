@@ -26,7 +26,7 @@ package struct ShareGroupTargetAssignmentMemberValue: KafkaMessage, Equatable, S
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(topicPartitions.count, flexible: flexible)
         for place in topicPartitions.indices {
@@ -58,7 +58,7 @@ package struct ShareGroupTargetAssignmentMemberValue: KafkaMessage, Equatable, S
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(topicId)
             writer.writeCount(partitions.count, flexible: flexible)

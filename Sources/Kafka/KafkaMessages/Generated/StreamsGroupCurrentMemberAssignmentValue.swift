@@ -67,7 +67,7 @@ package struct StreamsGroupCurrentMemberAssignmentValue: KafkaMessage, Equatable
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(memberEpoch)
         writer.write(previousMemberEpoch)
@@ -137,7 +137,7 @@ package struct StreamsGroupCurrentMemberAssignmentValue: KafkaMessage, Equatable
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

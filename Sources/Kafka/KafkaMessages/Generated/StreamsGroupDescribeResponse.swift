@@ -28,7 +28,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.writeCount(groups.count, flexible: flexible)
@@ -56,7 +56,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(host, flexible: flexible)
             writer.write(port)
@@ -84,7 +84,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.write(partition)
@@ -128,7 +128,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.writeCount(activeTasks.count, flexible: flexible)
             for place in activeTasks.indices {
@@ -169,7 +169,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -198,7 +198,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(key, flexible: flexible)
             try writer.writeString(value, flexible: flexible)
@@ -233,7 +233,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.write(partitions)
@@ -278,7 +278,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             if version == 1 {
                 writer.writeCount(subtopologies.count, flexible: flexible)
@@ -323,7 +323,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             if version == 1 {
                 try writer.writeString(subtopologyId, flexible: flexible)
@@ -391,7 +391,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             if version == 1 {
                 try writer.writeString(name, flexible: flexible)
@@ -451,7 +451,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             if version == 1 {
                 try source.encode(into: &writer, version: version)
@@ -516,7 +516,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(errorCode)
             if let value = errorMessage {
@@ -589,7 +589,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(epoch)
             if let value = subtopologies {
@@ -649,7 +649,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(sourceTopics.count, flexible: flexible)
@@ -733,7 +733,7 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(memberId, flexible: flexible)
             writer.write(memberEpoch)

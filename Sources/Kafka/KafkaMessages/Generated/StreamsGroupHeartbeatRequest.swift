@@ -95,7 +95,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         try writer.writeString(groupId, flexible: flexible)
         try writer.writeString(memberId, flexible: flexible)
@@ -210,7 +210,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(key, flexible: flexible)
             try writer.writeString(value, flexible: flexible)
@@ -245,7 +245,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.write(partitions)
@@ -276,7 +276,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(host, flexible: flexible)
             writer.write(port)
@@ -304,7 +304,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.write(partition)
@@ -336,7 +336,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -370,7 +370,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(epoch)
             writer.writeCount(subtopologies.count, flexible: flexible)
@@ -439,7 +439,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(sourceTopics.count, flexible: flexible)
@@ -505,7 +505,7 @@ package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.writeCount(sourceTopics.count, flexible: flexible)
             for element in sourceTopics {

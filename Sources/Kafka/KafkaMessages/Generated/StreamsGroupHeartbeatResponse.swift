@@ -87,7 +87,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -177,7 +177,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.write(statusCode)
             try writer.writeString(statusDetail, flexible: flexible)
@@ -208,7 +208,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -242,7 +242,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
@@ -271,7 +271,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(host, flexible: flexible)
             writer.write(port)
@@ -309,7 +309,7 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try userEndpoint.encode(into: &writer, version: version)
             writer.writeCount(activePartitions.count, flexible: flexible)

@@ -44,7 +44,7 @@ package struct StreamsGroupMemberMetadataValue: KafkaMessage, Equatable, Sendabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         if let value = instanceId {
             try writer.writeString(value, flexible: flexible)
@@ -95,7 +95,7 @@ package struct StreamsGroupMemberMetadataValue: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(host, flexible: flexible)
             writer.write(port)
@@ -121,7 +121,7 @@ package struct StreamsGroupMemberMetadataValue: KafkaMessage, Equatable, Sendabl
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(key, flexible: flexible)
             try writer.writeString(value, flexible: flexible)

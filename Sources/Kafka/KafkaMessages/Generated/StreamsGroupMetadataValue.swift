@@ -43,7 +43,7 @@ package struct StreamsGroupMetadataValue: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(epoch)
         writer.write(metadataHash)
@@ -87,7 +87,7 @@ package struct StreamsGroupMetadataValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(key, flexible: flexible)
             try writer.writeString(value, flexible: flexible)

@@ -20,7 +20,7 @@ package struct StreamsGroupTargetAssignmentMemberKey: KafkaMessage, Equatable, S
         memberId = try reader.readString(flexible: flexible, field: "MemberId")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(groupId, flexible: flexible)
         try writer.writeString(memberId, flexible: flexible)

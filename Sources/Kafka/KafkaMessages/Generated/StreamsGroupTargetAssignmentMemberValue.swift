@@ -40,7 +40,7 @@ package struct StreamsGroupTargetAssignmentMemberValue: KafkaMessage, Equatable,
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.writeCount(activeTasks.count, flexible: flexible)
         for place in activeTasks.indices {
@@ -80,7 +80,7 @@ package struct StreamsGroupTargetAssignmentMemberValue: KafkaMessage, Equatable,
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)

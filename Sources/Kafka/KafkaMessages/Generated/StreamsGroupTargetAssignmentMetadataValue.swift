@@ -30,7 +30,7 @@ package struct StreamsGroupTargetAssignmentMetadataValue: KafkaMessage, Equatabl
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(assignmentEpoch)
         if flexible {

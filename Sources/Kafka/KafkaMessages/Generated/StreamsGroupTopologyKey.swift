@@ -18,7 +18,7 @@ package struct StreamsGroupTopologyKey: KafkaMessage, Equatable, Sendable {
         groupId = try reader.readString(flexible: flexible, field: "GroupId")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(groupId, flexible: flexible)
     }

@@ -28,7 +28,7 @@ package struct StreamsGroupTopologyValue: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(epoch)
         writer.writeCount(subtopologies.count, flexible: flexible)
@@ -56,7 +56,7 @@ package struct StreamsGroupTopologyValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(key, flexible: flexible)
             try writer.writeString(value, flexible: flexible)
@@ -91,7 +91,7 @@ package struct StreamsGroupTopologyValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.write(partitions)
@@ -162,7 +162,7 @@ package struct StreamsGroupTopologyValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(subtopologyId, flexible: flexible)
             writer.writeCount(sourceTopics.count, flexible: flexible)
@@ -228,7 +228,7 @@ package struct StreamsGroupTopologyValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             writer.writeCount(sourceTopics.count, flexible: flexible)
             for element in sourceTopics {

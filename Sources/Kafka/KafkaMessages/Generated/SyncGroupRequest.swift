@@ -46,7 +46,7 @@ package struct SyncGroupRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 4
         try writer.writeString(groupId, flexible: flexible)
         writer.write(generationId)
@@ -103,7 +103,7 @@ package struct SyncGroupRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 4
             try writer.writeString(memberId, flexible: flexible)
             writer.writeBytes(assignment, flexible: flexible)

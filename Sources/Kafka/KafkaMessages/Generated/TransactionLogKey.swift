@@ -18,7 +18,7 @@ package struct TransactionLogKey: KafkaMessage, Equatable, Sendable {
         transactionalId = try reader.readString(flexible: flexible, field: "TransactionalId")
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = false
         try writer.writeString(transactionalId, flexible: flexible)
     }

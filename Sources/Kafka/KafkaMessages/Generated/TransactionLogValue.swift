@@ -75,7 +75,7 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.write(producerId)
         if version == 0 {
@@ -151,7 +151,7 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version == 1
             try writer.writeString(topic, flexible: flexible)
             writer.writeCount(partitionIds.count, flexible: flexible)

@@ -34,7 +34,7 @@ package struct UpdateFeaturesRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(timeoutMs)
         writer.writeCount(featureUpdates.count, flexible: flexible)
@@ -76,7 +76,7 @@ package struct UpdateFeaturesRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(feature, flexible: flexible)
             writer.write(maxVersionLevel)

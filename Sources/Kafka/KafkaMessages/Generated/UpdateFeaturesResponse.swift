@@ -34,7 +34,7 @@ package struct UpdateFeaturesResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = true
         writer.write(throttleTimeMs)
         writer.write(errorCode)
@@ -73,7 +73,7 @@ package struct UpdateFeaturesResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = true
             try writer.writeString(feature, flexible: flexible)
             writer.write(errorCode)

@@ -75,7 +75,7 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 12
         if version <= 14 {
             writer.write(replicaId)
@@ -149,7 +149,7 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(replicaId)
             writer.write(replicaEpoch)
@@ -186,7 +186,7 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             if version <= 12 {
                 try writer.writeString(topic, flexible: flexible)
@@ -248,7 +248,7 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(partition)
             if version >= 9 {
@@ -309,7 +309,7 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             if version <= 12 {
                 try writer.writeString(topic, flexible: flexible)

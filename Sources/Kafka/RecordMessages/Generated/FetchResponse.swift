@@ -50,7 +50,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 12
         writer.write(throttleTimeMs)
         if version >= 7 {
@@ -104,7 +104,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             if version <= 12 {
                 try writer.writeString(topic, flexible: flexible)
@@ -179,7 +179,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(partitionIndex)
             writer.write(errorCode)
@@ -244,7 +244,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(epoch)
             writer.write(endOffset)
@@ -270,7 +270,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(leaderId)
             writer.write(leaderEpoch)
@@ -296,7 +296,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(endOffset)
             writer.write(epoch)
@@ -322,7 +322,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(producerId)
             writer.write(firstOffset)
@@ -352,7 +352,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 12
             writer.write(nodeId)
             try writer.writeString(host, flexible: flexible)

@@ -34,7 +34,7 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 9
         if let value = transactionalId {
             try writer.writeString(value, flexible: flexible)
@@ -80,7 +80,7 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             if version <= 12 {
                 try writer.writeString(name, flexible: flexible)
@@ -114,7 +114,7 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(index)
             if let value = records {

@@ -42,7 +42,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version >= 9
         writer.writeCount(responses.count, flexible: flexible)
         for place in responses.indices {
@@ -90,7 +90,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             if version <= 12 {
                 try writer.writeString(name, flexible: flexible)
@@ -154,7 +154,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(index)
             writer.write(errorCode)
@@ -205,7 +205,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(batchIndex)
             if let value = batchIndexErrorMessage {
@@ -236,7 +236,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(leaderId)
             writer.write(leaderEpoch)
@@ -266,7 +266,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             }
         }
 
-        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
             let flexible = version >= 9
             writer.write(nodeId)
             try writer.writeString(host, flexible: flexible)

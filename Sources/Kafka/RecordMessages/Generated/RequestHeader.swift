@@ -27,7 +27,7 @@ package struct RequestHeader: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 2
         writer.write(requestApiKey)
         writer.write(requestApiVersion)

@@ -21,7 +21,7 @@ package struct ResponseHeader: KafkaMessage, Equatable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         let flexible = version == 1
         writer.write(correlationId)
         if flexible {

@@ -71,10 +71,10 @@ struct AvroRisks {
             return ([readers[index].name] + readers[index].aliases).contains { $0.full == label }
         }
         let chosen = exact ?? fitting
-        if let problem = try resolution.compare(chosen, writer, depth: depth).first {
+        if let failure = try resolution.compare(chosen, writer, depth: depth).first {
             return .init(
                 "UNION_BRANCH_NOT_CHOSEN",
-                "the reader takes its branch \(excerpt(label)), and fails: \(problem.reason)"
+                "the reader takes its branch \(excerpt(label)), and fails: \(failure.reason)"
             )
         }
         if exact == nil, case .named(let index) = writer, !writers[index].isRecord {

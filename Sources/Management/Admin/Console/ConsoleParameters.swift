@@ -129,7 +129,7 @@ package struct ConsoleParameters: Sendable {
         _ convert: (JSONValue) -> Value?
     ) throws(ConsoleError) -> Value {
         if let value = values[name].map(convert) ?? standard { return value }
-        let problem = has(name) ? "is not valid" : "is missing"
-        throw ConsoleError(400, "\(name) \(problem); expected \(expected)")
+        let failure = has(name) ? "is not valid" : "is missing"
+        throw ConsoleError(400, "\(name) \(failure); expected \(expected)")
     }
 }

@@ -63,7 +63,7 @@ final class ConsoleRoutes: Sendable {
     }
 
     /// `node` is `nil` while it starts or stops.
-    func answer(_ request: AdminRequest, _ node: Node?) -> AdminAnswer {
+    func respond(_ request: AdminRequest, _ node: Node?) -> AdminOutcome {
         do throws(ConsoleError) {
             try crossSite.checkHost(request)
             guard request.path.hasPrefix("/api/") else { return .now(Self.finish(file(request))) }

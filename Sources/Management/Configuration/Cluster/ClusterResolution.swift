@@ -4,7 +4,7 @@ import Security
 /// Makes a ``ClusterConfiguration`` of settings and `[[nodes]]`, or says why none can be made.
 struct ClusterResolution {
     private(set) var configuration: ServerConfiguration
-    private(set) var problems: [String] = []
+    private(set) var errors: [String] = []
     private(set) var warnings: [String] = []
     private let entries: NodeEntries
     private var nodes: [ClusterConfiguration.Node] = []
@@ -17,18 +17,18 @@ struct ClusterResolution {
     /// `nil` when there are problems.
     mutating func resolve() -> ClusterConfiguration? {
         if configuration.origins["node.id"] == nil {
-            problems.append(
+            errors.append(
                 "node.id is not set; give each node its own with --node-id or in the file"
             )
         } else {
             gatherNodes()
         }
-        if problems.isEmpty {
+        if errors.isEmpty {
             checkNodes()
             checkReplication()
         }
         checkRaft()
-        guard problems.isEmpty else { return nil }
+        guard errors.isEmpty else { return nil }
         warn()
         return made()
     }
@@ -48,7 +48,7 @@ struct ClusterResolution {
             guard configuration.cluster.peers != nil || !entries.entries.isEmpty else {
                 return gather([])
             }
-            problems.append(
+            errors.append(
                 "join (\(origin("join"))) and a list of nodes are both given; a new cluster needs the "
                     + "list, and a node that joins a running one only join"
             )
@@ -56,12 +56,12 @@ struct ClusterResolution {
         }
         switch (configuration.cluster.peers, entries.entries.isEmpty) {
         case (.some, false):
-            problems.append(
+            errors.append(
                 "the nodes are given twice: peers (\(origin("peers"))) and [[nodes]] "
                     + "(\(entries.entries[0].origin)); keep one of them"
             )
         case (nil, true):
-            problems.append(
+            errors.append(
                 "no other node is given; expected --peers 2@node2:5001,3@node3:5001, or [[nodes]] "
                     + "in the file"
             )
@@ -71,7 +71,7 @@ struct ClusterResolution {
     }
 
     private mutating func gatherEntries() {
-        problems += entries.shortcomings()
+        errors += entries.shortcomings()
         for entry in entries.entries {
             guard let id = entry.id?.value, let address = entry.reachedAt?.value else { continue }
             nodes.append(
@@ -83,10 +83,10 @@ struct ClusterResolution {
                 )
             )
         }
-        guard problems.isEmpty else { return }
+        guard errors.isEmpty else { return }
         guard let mine = entries.entries.first(where: { $0.id?.value == configuration.nodeID })
         else {
-            problems.append(ownMissing())
+            errors.append(ownMissing())
             return
         }
         adopt(mine)
@@ -145,12 +145,12 @@ struct ClusterResolution {
         where ServerConfiguration.isWildcard(peer.address.host)
             || peer.address.port == 0
         {
-            problems.append("peers (\(origin("peers"))): nobody can connect to \(peer)")
+            errors.append("peers (\(origin("peers"))): nobody can connect to \(peer)")
         }
         // A list that names this node too is the same on each of them.
         let listed = peers.first { $0.id == configuration.nodeID }
         if configuration.cluster.raftAddress == nil, listed == nil {
-            problems.append("raft.addr is not set; the other nodes connect to it")
+            errors.append("raft.addr is not set; the other nodes connect to it")
             return
         }
         let bound = configuration.cluster.raftAddress ?? listed?.address
@@ -189,16 +189,16 @@ struct ClusterResolution {
 
     private mutating func checkNodes() {
         nodes.sort { $0.id < $1.id }
-        if own == nil { problems.append(ownMissing()) }
+        if own == nil { errors.append(ownMissing()) }
         for (index, node) in nodes.enumerated() {
             for other in nodes[..<index] {
                 if other.id == node.id {
-                    problems.append(
+                    errors.append(
                         "two nodes have the id \(node.id): \(other.raftAddress) and "
                             + "\(node.raftAddress); each needs its own"
                     )
                 } else if other.raftAddress == node.raftAddress {
-                    problems.append(
+                    errors.append(
                         "nodes \(other.id) and \(node.id) have the same raft address "
                             + "\(node.raftAddress)"
                     )
@@ -206,13 +206,13 @@ struct ClusterResolution {
                 if let address = node.kafkaAddress, address == other.kafkaAddress,
                     other.id != node.id, !configuration.cluster.producesAreProxied
                 {
-                    problems.append(
+                    errors.append(
                         "nodes \(other.id) and \(node.id) have the same kafka address \(address)"
                     )
                 }
             }
             if node.kafkaAddress == node.raftAddress {
-                problems.append(
+                errors.append(
                     "node \(node.id) has \(node.raftAddress) for clients and for nodes; "
                         + "expected two ports"
                 )
@@ -224,7 +224,7 @@ struct ClusterResolution {
     private mutating func checkReach() {
         if let address = configuration.cluster.advertisedRaftAddress {
             if ServerConfiguration.isWildcard(address.host) || address.port == 0 {
-                problems.append(
+                errors.append(
                     "advertised.raft.addr is \(address), which no node can connect to; expected a "
                         + "name or address that the other nodes reach this machine by"
                 )
@@ -233,11 +233,11 @@ struct ClusterResolution {
         let listeners = configuration.listenerOptions
         for address in listeners.addresses.map(\.address)
         where address == configuration.cluster.raftAddress && address.port != 0 {
-            problems.append("listen.addr and raft.addr are both \(address); expected two ports")
+            errors.append("listen.addr and raft.addr are both \(address); expected two ports")
         }
         let near = nodes.filter { $0.raftAddress.isLoopback }
         if let local = near.first, near.count < nodes.count {
-            problems.append(
+            errors.append(
                 "node \(local.id) is at \(local.raftAddress), which other machines cannot connect "
                     + "to, and not all nodes are on this machine"
             )
@@ -245,7 +245,7 @@ struct ClusterResolution {
         if let local = near.first,
             let far = configuration.cluster.seeds?.first(where: { !$0.isLoopback })
         {
-            problems.append(
+            errors.append(
                 "this node is at \(local.raftAddress), which \(far) cannot connect to; set raft.addr"
             )
         }
@@ -253,10 +253,10 @@ struct ClusterResolution {
             listeners.givenAdvertised(for: $0.effectiveName) ?? $0.address
         }
         if near.isEmpty, advertised.allSatisfy(\.isLoopback) {
-            let told = advertised[0]
+            let reported = advertised[0]
             let key = configuration.advertisedAddress == nil ? "listen.addr" : "advertised.addr"
-            problems.append(
-                "\(key) is \(told), which clients on other machines are told to connect to; expected "
+            errors.append(
+                "\(key) is \(reported), which clients on other machines are told to connect to; expected "
                     + "an address that they reach this machine by, as --listen-addr 0.0.0.0:9092"
             )
         }
@@ -265,7 +265,7 @@ struct ClusterResolution {
     private mutating func checkReplication() {
         let wanted = configuration.cluster.defaultReplicationFactor
         if let wanted, wanted > nodes.count, !isJoining {
-            problems.append(
+            errors.append(
                 "default.replication.factor is \(wanted) (\(origin("default.replication.factor"))); "
                     + "expected at most \(nodes.count), which is how many nodes there are"
             )
@@ -275,7 +275,7 @@ struct ClusterResolution {
         if let least = configuration.cluster.minInSyncReplicas, least > factor,
             wanted != nil || !isJoining
         {
-            problems.append(
+            errors.append(
                 "min.insync.replicas is \(least) (\(origin("min.insync.replicas"))); expected at "
                     + "most default.replication.factor, which is \(factor)"
             )
@@ -288,14 +288,14 @@ struct ClusterResolution {
     private mutating func checkRaft() {
         let cluster = configuration.cluster
         if cluster.heartbeatIntervalMilliseconds * 5 > cluster.electionTimeoutMilliseconds {
-            problems.append(
+            errors.append(
                 "raft.heartbeat.interval.ms is \(cluster.heartbeatIntervalMilliseconds); expected at "
                     + "most a fifth of raft.election.timeout.ms, which is "
                     + "\(cluster.electionTimeoutMilliseconds)"
             )
         }
         if cluster.secret.file == nil, cluster.secret.required == true {
-            problems.append(
+            errors.append(
                 "raft.secret.required is true (\(origin("raft.secret.required"))); raft.secret.file is not set"
             )
         }
@@ -306,7 +306,7 @@ struct ClusterResolution {
         ]
         let missing = files.filter { $0.1 == nil }.map(\.0)
         if !missing.isEmpty && missing.count < files.count {
-            problems.append(
+            errors.append(
                 "TLS between nodes needs \(files.map(\.0).joined(separator: ", ")); "
                     + "\(missing.joined(separator: " and ")) not set"
             )

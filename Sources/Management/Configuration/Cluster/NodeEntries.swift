@@ -35,7 +35,7 @@ struct NodeEntries {
     ]
 
     private(set) var entries: [Entry] = []
-    private(set) var problems: [String] = []
+    private(set) var errors: [String] = []
 
     /// Takes `nodes[2].id` and its like; false when the key is no part of a node.
     mutating func take(_ entry: ConfigurationFile.Entry, path: String) -> Bool {
@@ -49,7 +49,7 @@ struct NodeEntries {
         guard entry.key.hasPrefix("nodes["), parts.count == 2, let index = Int(parts[0]),
             parts[1].first == "."
         else {
-            problems.append(
+            errors.append(
                 "\(origin): nodes are written as [[nodes]] with id, kafka_addr, raft_addr"
             )
             return true
@@ -82,7 +82,7 @@ struct NodeEntries {
         case "rack": entries[position].rack = read(value, .rack, key, origin)
         default:
             let near = Spelling.suggestion(for: key, among: Self.keys)
-            problems.append("\(origin): unknown key \(key) of a node\(near)")
+            errors.append("\(origin): unknown key \(key) of a node\(near)")
         }
     }
 
@@ -93,7 +93,7 @@ struct NodeEntries {
         _ origin: ValueOrigin
     ) -> Located<Value>? {
         if let value = type.parse(text.trimmed) { return Located(value: value, origin: origin) }
-        problems.append("\(origin): \(key) is '\(text)'; expected \(type.allowed)")
+        errors.append("\(origin): \(key) is '\(text)'; expected \(type.allowed)")
         return nil
     }
 

@@ -41,7 +41,7 @@ struct ApacheImage {
                 if !password.trimmed.isEmpty { source.add(key, password, variable: variable) }
             } else {
                 // Not quoted: the password itself is a common mistake here.
-                source.problems.append(
+                source.errors.append(
                     "\(variable) names no readable file; expected the name of a file in "
                         + "\(Self.secrets) that holds the password"
                 )

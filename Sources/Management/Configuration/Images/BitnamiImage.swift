@@ -118,7 +118,7 @@ struct BitnamiImage {
         do {
             return try machine.readFile(path).trimmed
         } catch {
-            source.problems.append("\(variable)_FILE: \(error.message)")
+            source.errors.append("\(variable)_FILE: \(error.message)")
             return nil
         }
     }
@@ -224,7 +224,7 @@ struct BitnamiImage {
         }
         let (names, passwords) = (items(givenNames ?? "user"), items(givenPasswords ?? ""))
         if names.count != passwords.count {
-            source.problems.append(
+            source.errors.append(
                 "\(passwordsVariable) needs one password for each name of \(namesVariable); "
                     + "there is no default password"
             )

@@ -48,7 +48,7 @@ struct ImageLayout {
                 source.add(entry.key, entry.value, name: "\(origin): \(entry.key)", origin: origin)
             }
         } catch {
-            source.problems.append("\(Self.defaultsVariable): \(error.message)")
+            source.errors.append("\(Self.defaultsVariable): \(error.message)")
         }
         return source
     }

@@ -84,7 +84,7 @@ struct EnvironmentSettings {
         } else if name != Self.fileVariable, name != ImageLayout.defaultsVariable {
             let known = Self.byName.keys.sorted() + [Self.fileVariable, Self.metadataVariable]
             let near = Spelling.suggestion(for: name, among: known)
-            chronik.problems.append("unknown environment variable \(name)\(near)")
+            chronik.errors.append("unknown environment variable \(name)\(near)")
         }
     }
 
@@ -93,7 +93,7 @@ struct EnvironmentSettings {
         guard let isLeader = ValueType.flag.parse(value.unquoted),
             let setting = ServerSettings.named("metadata.acks")
         else {
-            chronik.problems.append("\(name) is '\(value)'; expected true or false")
+            chronik.errors.append("\(name) is '\(value)'; expected true or false")
             return
         }
         let wanted = (isLeader ? MetadataAcks.leader : .quorum).rawValue
@@ -104,7 +104,7 @@ struct EnvironmentSettings {
             return
         }
         if acks.value.unquoted.lowercased() != wanted {
-            chronik.problems.append(
+            chronik.errors.append(
                 "\(name) is '\(value)' and \(acks.name) is '\(acks.value)'; they contradict each other"
             )
         }

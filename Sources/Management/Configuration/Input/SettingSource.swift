@@ -23,7 +23,7 @@ struct SettingSource {
     /// Keys of Kafka that its assignments were derived from, and that are therefore not ignored.
     var usedKeys: [String] = []
     var nodes = NodeEntries()
-    var problems: [String] = []
+    var errors: [String] = []
     var warnings: [String] = []
 
     init(dialect: Dialect) { self.dialect = dialect }
@@ -73,10 +73,10 @@ struct SettingSource {
                 )
             } else {
                 let near = Spelling.suggestion(for: entry.key, among: ServerSettings.names)
-                problems.append("\(origin): unknown setting \(entry.key)\(near)")
+                errors.append("\(origin): unknown setting \(entry.key)\(near)")
             }
         }
-        problems += nodes.problems
+        errors += nodes.errors
     }
 
     /// The one that counts.
@@ -85,7 +85,7 @@ struct SettingSource {
     /// By key or alias.
     mutating func add(_ key: String, _ value: String, name: String, origin: ValueOrigin) {
         guard let setting = ServerSettings.named(key) else {
-            problems.append("\(origin): unknown setting \(key)")
+            errors.append("\(origin): unknown setting \(key)")
             return
         }
         add(Assignment(setting: setting, name: name, value: value, origin: origin))
@@ -109,7 +109,7 @@ struct SettingSource {
             if case .file(_, let line) = old.origin { "in line \(line)" } else { "by \(old.name)" }
         // Kafka takes the last of repeated keys, prefers log.dirs to log.dir, and refuses two ids.
         guard dialect == .kafka, old.name == new.name || new.setting.key != "node.id" else {
-            problems.append("\(new.subject) was already set \(place)")
+            errors.append("\(new.subject) was already set \(place)")
             return
         }
         let keepsOld =
@@ -136,7 +136,7 @@ struct SettingSource {
             } else if setting.form == .list || setting.form == .listeners {
                 joined[joined.count - 1].value += "," + entry.value
             } else if index == 1 {
-                problems.append(
+                errors.append(
                     "\(file.path):\(entry.line): \(key) is an array; expected one value"
                 )
             }

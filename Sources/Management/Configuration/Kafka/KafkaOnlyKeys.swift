@@ -54,7 +54,7 @@ struct KafkaOnlyKeys {
 
     func value(of key: String) -> String? { entry(key)?.value.unquoted }
 
-    var problems: [String] { of(.protection).map(Self.refusal) }
+    var errors: [String] { of(.protection).map(Self.refusal) }
 
     var hasSecurityKeys: Bool { !(of(.security) + of(.harmless)).isEmpty }
 

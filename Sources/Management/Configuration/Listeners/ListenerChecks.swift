@@ -11,8 +11,8 @@ struct ListenerChecks {
     private var options: ListenerOptions { configuration.listenerOptions }
     private var names: [String] { options.addresses.map(\.effectiveName) }
 
-    var problems: [String] {
-        var found = advertisedProblems
+    var errors: [String] {
+        var found = advertisedErrors
         if !unmapped.isEmpty, asksForSecurity {
             found += unmapped.map {
                 "the protocol of listener \($0) is unknown; add it to "
@@ -79,7 +79,7 @@ struct ListenerChecks {
         return found
     }
 
-    private var advertisedProblems: [String] {
+    private var advertisedErrors: [String] {
         var found: [String] = []
         for item in options.advertised ?? [] {
             if !names.contains(options.listenerName(of: item)) {

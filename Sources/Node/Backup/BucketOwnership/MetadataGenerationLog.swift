@@ -23,7 +23,7 @@ package struct MetadataGenerationLog: GenerationLog {
 
     package func catchUp() async throws(ObjectStoreError) {
         guard (try? await metadata?.linearizableImage()) != nil else { throw noLeader }
-        await metadata?.tellApplied()
+        await metadata?.notifyApplied()
     }
 
     package func replace(

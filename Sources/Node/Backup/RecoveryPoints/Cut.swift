@@ -62,7 +62,7 @@ actor Cut: LoopActor {
         loop = sources.firstShard.loop
         nodeID = sources.firstShard.nodeID
         environment = sources.firstShard.environment
-        nodes = (environment.calls()?.heard ?? [:]).mapValues { _ in [] }
+        nodes = (environment.calls()?.livePeers ?? [:]).mapValues { _ in [] }
         nodes[nodeID] = []
     }
 

@@ -52,7 +52,7 @@ package actor PointVerifier: LoopActor {
         do throws(ObjectStoreError) {
             let step = try await step(of: id, from: position)
             // The objects of a point that has expired meanwhile are rightly gone.
-            if !step.problems.isEmpty, try await !RecoveryPoint.list(in: source).contains(id) {
+            if !step.defects.isEmpty, try await !RecoveryPoint.list(in: source).contains(id) {
                 return .unknownPoint
             }
             return .checked(step)
@@ -74,7 +74,7 @@ package actor PointVerifier: LoopActor {
             step.point = RecoveryPointSummary(contents.point)
         } catch {
             guard error.concernsObject else { throw error }
-            step.problems = [.init(error: "\(error)", records: [])]
+            step.defects = [.init(error: "\(error)", records: [])]
             return step
         }
         let deadline = loop.clock.monotonicNanoseconds + Self.stepTime
@@ -90,7 +90,7 @@ package actor PointVerifier: LoopActor {
                 guard let error else { continue }
                 guard error.concernsObject else { throw error }
                 lost.insert(object.name)
-                step.problems.append(.init(error: "\(error)", records: Self.records(in: object)))
+                step.defects.append(.init(error: "\(error)", records: Self.records(in: object)))
             }
         } while !due.isEmpty && loop.clock.monotonicNanoseconds < deadline
         if !lost.isEmpty { await LostObjectsCall(maintenance: sources.maintenance).send(lost) }

@@ -190,16 +190,16 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     private func age(_ status: PointStatus) -> Int64 { now - (status.newest?.began ?? startTime) }
 
     /// What is wrong with the cluster's recovery points, as sentences.
-    package func problems() async -> [String] {
+    package func issues() async -> [String] {
         let reported = await askLeader(.status)
         let status = await scheduler.status
-        var problems = [status.newest?.defect, status.collectionFailure].compactMap { $0 }
+        var issues = [status.newest?.defect, status.collectionFailure].compactMap { $0 }
         let age = age(status)
-        guard age > 2 * interval + Self.overdueMargin else { return problems }
+        guard age > 2 * interval + Self.overdueMargin else { return issues }
         let reason =
             sources.published.current.obstacleToRecoveryPoints
             ?? (reported == nil ? Self.noLeader : status.failure?.reason ?? "uploads are under way")
-        problems.append("no recovery point for \(age / .seconds(1)) seconds: \(reason)")
-        return problems
+        issues.append("no recovery point for \(age / .seconds(1)) seconds: \(reason)")
+        return issues
     }
 }

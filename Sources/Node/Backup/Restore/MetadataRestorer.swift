@@ -239,13 +239,13 @@ package struct MetadataRestorer: Sendable {
         }
         let level = published.current.featureLevel
         if cluster.image.topic(SchemasTopic.name)?.holdsSchemas == true, level < .level3 {
-            let problem = MetadataProblem(
+            let failure = MetadataError(
                 .invalidConfig,
                 "the schema registry",
                 needs: .level3,
                 at: level
             )
-            throw .temporary(problem.message)
+            throw .temporary(failure.message)
         }
         let configs = cluster.configRecords(staticConfigs: settings.brokerConfigs)
         for records in Self.commands(configs, bytes: { $0.encoded().count }) {
@@ -303,14 +303,14 @@ package struct MetadataRestorer: Sendable {
     }
 
     private func write(_ command: BucketCommand) async throws(Failure) {
-        let answer: MetadataAnswer
+        let response: MetadataResult
         do {
-            answer = try await metadata.write(MetadataCommand(.bucket(command)))
+            response = try await metadata.write(MetadataCommand(.bucket(command)))
         } catch {
             throw .temporary(error.message)
         }
-        guard case .refused(let outcome) = answer else { return }
-        let reason = MetadataProblem(outcome).message
+        guard case .refused(let outcome) = response else { return }
+        let reason = MetadataError(outcome).message
         guard outcome.code != .brokerNotAvailable else { throw .temporary(reason) }
         throw .permanent(RestoreError("the restore has failed: \(reason)"))
     }

@@ -39,7 +39,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     private var systemClock = ClusterClock.SystemClock.isUncompared
     private var comparedAt: Int64
     private var saved: (trusted: TrustedTime, at: Int64)?
-    private var problem: ClockProblem?
+    private var issue: ClockIssue?
 
     /// Reads the record; this blocks.
     package init(shards: [PartitionShard], network: ClusterNetwork?, worker: Worker) {
@@ -113,7 +113,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         environment.clusterClock.set(to: trusted, systemClock: systemClock)
         let skew = loop.clock.wallMilliseconds - trusted.reference
         let isCompared = uptime - comparedAt < Self.comparisonTimeout
-        report(ClockProblem(trusted, skew: skew, isCompared: isCompared))
+        report(ClockIssue(trusted, skew: skew, isCompared: isCompared))
         if isSaveDue(trusted) { await save(trusted) }
         return Self.interval
     }
@@ -126,9 +126,9 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     private func compare(in network: ClusterNetwork) async -> ClockAgreement? {
         guard !network.isCutOff else { return nil }
-        let (voters, heard) = (network.metadataVoters, network.heard)
+        let (voters, livePeers) = (network.metadataVoters, network.livePeers)
         let asked = voters.filter { node in
-            heard[node].map { NodeIncarnation.supportedLevel(of: $0) >= .level4 } ?? false
+            livePeers[node].map { NodeIncarnation.supportedLevel(of: $0) >= .level4 } ?? false
         }
         let readings = await concurrently(asked) { [clock = loop.clock] node in
             let began = clock.monotonicNanoseconds
@@ -183,14 +183,14 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         }
     }
 
-    private func report(_ found: ClockProblem?) {
+    private func report(_ found: ClockIssue?) {
         let message = found?.message(isStandalone: isStandalone)
         environment.conditions.set(
-            ClockProblem.kind,
-            to: message.map { .init(severity: .warning, kind: ClockProblem.kind, message: $0) }
+            ClockIssue.kind,
+            to: message.map { .init(severity: .warning, kind: ClockIssue.kind, message: $0) }
         )
-        defer { problem = found }
-        guard (found == nil) != (problem == nil) else { return }
+        defer { issue = found }
+        guard (found == nil) != (issue == nil) else { return }
         if let message {
             environment.log.warning("expiry by time is paused", ["reason": message])
         } else {

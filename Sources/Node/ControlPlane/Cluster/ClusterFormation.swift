@@ -27,27 +27,29 @@ package struct ClusterFormation: Sendable {
     /// What it may have promised, a majority knows; so as many others are asked as leave no majority
     /// without one of them. A new cluster forms once so many nodes are there.
     ///
-    /// - Throws: ``NodeProblem/logLost(_:directory:)`` when the cluster knows it.
-    package func introduce() async throws(NodeProblem) -> (
+    /// - Throws: ``NodeError/logLost(_:directory:)`` when the cluster knows it.
+    package func introduce() async throws(NodeError) -> (
         beginning: PartitionBeginning, votedUpTo: Term
     ) {
-        let founder = PartitionBeginning.founder(voters: settings.nodes.map(\.id))
+        let initialVoter = PartitionBeginning.initialVoter(voters: settings.nodes.map(\.id))
         let majority = settings.nodes.count / 2 + 1
-        let founders = settings.nodes.map(\.id).filter { $0 != nodeID }
-        var missing = founders.count - majority + 2
-        var unheard = founders
+        let initialVoters = settings.nodes.map(\.id).filter { $0 != nodeID }
+        var missing = initialVoters.count - majority + 2
+        var unreachable = initialVoters
         // Only a configured node can tell that the cluster is new, and only to another such.
         var mayFound: Bool {
-            settings.seeds.isEmpty && (missing <= 0 || unheard.isEmpty)
-                && network.peers.table.mayFound(agreeing: founders.filter { !unheard.contains($0) })
+            settings.seeds.isEmpty && (missing <= 0 || unreachable.isEmpty)
+                && network.peers.table.mayFound(
+                    agreeing: initialVoters.filter { !unreachable.contains($0) }
+                )
         }
         var (rounds, nextExchange) = (0, 0)
         var votedUpTo = Term.zero
         while true {
             // In a known cluster, one that has said that it is new may have joined since.
-            let excluded = network.peers.table.list.version > 0 ? unheard : founders
+            let excluded = network.peers.table.list.version > 0 ? unreachable : initialVoters
             let others = network.nodeIDs.filter { $0 != nodeID && !excluded.contains($0) }
-            for id in unheard + others.filter(network.hears) {
+            for id in unreachable + others.filter(network.hears) {
                 guard let known = await introduction(by: id) else { continue }
                 if let end = known.end {
                     // With its own directory it ended right after it had registered: it has promised
@@ -58,17 +60,17 @@ package struct ClusterFormation: Sendable {
                     network.admission.adoptCluster(of: id)
                     Self.log.info("the node joins the cluster", ["via": "\(id)"])
                     let epoch = Int32(truncatingIfNeeded: known.term.rawValue)
-                    return (.joiner(after: epoch, index: end.rawValue), .zero)
+                    return (.addedReplica(after: epoch, index: end.rawValue), .zero)
                 }
-                guard unheard.contains(id) else { continue }
+                guard unreachable.contains(id) else { continue }
                 votedUpTo = max(votedUpTo, known.term)
-                unheard.removeAll { $0 == id }
+                unreachable.removeAll { $0 == id }
                 missing -= 1
             }
             // One that has not responded may be of a cluster that no longer knows this node's id.
             if mayFound, rounds >= nextExchange {
-                let isRefused = await isRefused(byAnyOf: unheard)
-                if !isRefused, mayFound { return (founder, votedUpTo) }
+                let isRefused = await isRefused(byAnyOf: unreachable)
+                if !isRefused, mayFound { return (initialVoter, votedUpTo) }
                 nextExchange = rounds + 10
             }
             rounds += 1
@@ -80,7 +82,7 @@ package struct ClusterFormation: Sendable {
             } else if settings.seeds.isEmpty, rounds == 5 {
                 Self.log.warning(
                     "a new node waits for others to form the cluster; if all are up, restart them",
-                    ["waiting-for": unheard.map(String.init).joined(separator: ",")]
+                    ["waiting-for": unreachable.map(String.init).joined(separator: ",")]
                 )
             }
             await network.loop.sleep(nanoseconds: .milliseconds(100))
@@ -98,10 +100,10 @@ package struct ClusterFormation: Sendable {
         var writer = ByteWriter(capacity: 16)
         writer.write(network.directoryID)
         let payload = ByteRope(writer.finishContiguous())
-        guard let answer = try? await network.call(id, .introduce, payload, within: .seconds(2))
+        guard let response = try? await network.call(id, .introduce, payload, within: .seconds(2))
         else {
             return nil
         }
-        return try? Introduction(decoding: answer)
+        return try? Introduction(decoding: response)
     }
 }

@@ -122,10 +122,10 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     }
 
     /// The nodes whose heartbeats arrive, and the incarnation in them.
-    package var heard: [Int32: UInt64] {
-        let heard = dispatcher.withLock { $0 }?.heardPeers ?? [:]
+    package var livePeers: [Int32: UInt64] {
+        let livePeers = dispatcher.withLock { $0 }?.liveIncarnations ?? [:]
         return Dictionary(
-            uniqueKeysWithValues: heard.map {
+            uniqueKeysWithValues: livePeers.map {
                 (Int32(truncatingIfNeeded: $0.key.rawValue), $0.value)
             }
         )
@@ -156,10 +156,10 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     }
 
     /// Whether the process that registered was heard so recently, and is still connected.
-    package func hasHeard(_ broker: MetadataImage.Broker, within nanoseconds: Int64) -> Bool {
-        let heard = dispatcher.withLock { $0 }?
-            .incarnation(of: ReplicaID(node: broker.id), heardWithin: nanoseconds)
-        return heard.map { NodeIncarnation.id(of: $0) } == broker.registration.incarnation
+    package func hasHeartbeat(_ broker: MetadataImage.Broker, within nanoseconds: Int64) -> Bool {
+        let livePeers = dispatcher.withLock { $0 }?
+            .incarnation(of: ReplicaID(node: broker.id), contactWithin: nanoseconds)
+        return livePeers.map { NodeIncarnation.id(of: $0) } == broker.registration.incarnation
     }
 
     package func call(
@@ -191,7 +191,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         await generations.stop()
         calls.stop()
         router.removeAll()
-        dispatcher.withLock { $0 }?.fallSilent()
+        dispatcher.withLock { $0 }?.stopHeartbeats()
         await wire.stop()
     }
 }

@@ -56,7 +56,7 @@ package final class ClusterNode: Sendable {
     package func localView() async -> View { await metadata.view() }
 
     /// A view that shows everything acknowledged before the call.
-    package func linearizableView() async throws(MetadataProblem) -> View {
+    package func linearizableView() async throws(MetadataError) -> View {
         _ = try await metadata.linearizableImage()
         return await metadata.view()
     }
@@ -68,23 +68,23 @@ package final class ClusterNode: Sendable {
         /// Whoever has applied this entry can see it.
         package let index: LogIndex
         package let term: Term
-        package let answer: ByteSlice
+        package let response: ByteSlice
     }
 
     /// Has the metadata's leader, this node or another, decide a ``MetadataCommand``.
     ///
-    /// Answered by a ``MetadataAnswer``.
-    package func decide(_ command: ByteSlice) async throws(MetadataProblem) -> Written {
+    /// Answered by a ``MetadataResult``.
+    package func decide(_ command: ByteSlice) async throws(MetadataError) -> Written {
         guard let command = try? MetadataCommand(decoding: command) else {
-            throw MetadataProblem(.invalidRequest, "the request is not a metadata command")
+            throw MetadataError(.invalidRequest, "the request is not a metadata command")
         }
-        let answer = try await metadata.write(command)
-        if case .refused = answer { throw answer.problem }
+        let response = try await metadata.write(command)
+        if case .refused = response { throw response.failure }
         let group = await metadata.view().group
         return Written(
             index: group?.applied ?? LogIndex(0),
             term: group?.term ?? Term(0),
-            answer: answer.encoded()
+            response: response.encoded()
         )
     }
 
@@ -95,12 +95,12 @@ package final class ClusterNode: Sendable {
     package func append(
         _ records: ByteSlice,
         to place: MetadataImage.PartitionPlace
-    ) async throws(MetadataProblem) -> Written {
+    ) async throws(MetadataError) -> Written {
         guard let partition = image.partition(place), image.topic(place.topicID) != nil else {
-            throw MetadataProblem(.unknownTopicOrPartition, "\(place.topic)-\(place.index)")
+            throw MetadataError(.unknownTopicOrPartition, "\(place.topic)-\(place.index)")
         }
         guard image.topic(place.topic)?.isInternal == false else {
-            throw MetadataProblem(
+            throw MetadataError(
                 .invalidTopicException,
                 "'\(place.topic)' is the broker's own topic"
             )
@@ -109,43 +109,43 @@ package final class ClusterNode: Sendable {
         do {
             batch = try RecordBatch.validated(records)
         } catch {
-            throw MetadataProblem(error.errorCode, "\(error)")
+            throw MetadataError(error.errorCode, "\(error)")
         }
         let shard = shards[self.place(of: partition.groupID)]
         let id = TopicPartition(topic: place.topic, partition: place.index)
         let results = await shard.append(
             [AppendItem(partition: id, groupID: partition.groupID, batch: batch)],
-            timeoutMilliseconds: Self.patienceMilliseconds
+            timeoutMilliseconds: Self.timeoutMilliseconds
         )
         let result = results[0]
         guard result.error == .none else {
-            throw MetadataProblem(result.error, result.message ?? "\(id) rejected the batch")
+            throw MetadataError(result.error, result.message ?? "\(id) rejected the batch")
         }
         let group = await Self.group(partition.groupID, on: shard)
-        var answer = ByteWriter(capacity: 16)
-        answer.write(result.baseOffset)
-        answer.write(result.logAppendTime)
+        var response = ByteWriter(capacity: 16)
+        response.write(result.baseOffset)
+        response.write(result.logAppendTime)
         return Written(
             index: group?.applied ?? LogIndex(0),
             term: group?.term ?? Term(0),
-            answer: answer.finishContiguous()
+            response: response.finishContiguous()
         )
     }
 
     /// Only a node with security settings makes sure that no client can call its Raft port.
-    package func checkCallersAreKnown() throws(MetadataProblem) {
+    package func checkCallersAreKnown() throws(MetadataError) {
         let authorizer = metadata.authorizer
         guard authorizer.published.restrictsClients, !authorizer.own.wanted.has(.acls),
             !authorizer.own.wanted.has(.login),
             authorizer.own.omits(.login) || authorizer.enforcesAcls
         else { return }
-        throw MetadataProblem(
+        throw MetadataError(
             .clusterAuthorizationFailed,
             "this node lacks the cluster's security settings; call another"
         )
     }
 
-    private static let patienceMilliseconds: Int32 = 30_000
+    private static let timeoutMilliseconds: Int32 = 30_000
 
     /// The state of a partition's group on this node; `nil` if there is no replica of it.
     package func group(of place: MetadataImage.PartitionPlace) async -> PartitionReplica.Info? {

@@ -71,7 +71,7 @@ package protocol MembershipObserver: Sendable {
     func nodeWasRemoved()
 
     /// The data directory is the wrong one or unreadable: the node is to be ended at once.
-    func nodeWasRefused(_ problem: NodeProblem)
+    func nodeWasRefused(_ failure: NodeError)
 
     /// The node is to be ended at once and started again: its directory is an old copy.
     func nodeMustRestart()

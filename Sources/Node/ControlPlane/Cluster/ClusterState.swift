@@ -91,13 +91,13 @@ package struct ClusterState: Sendable {
         return await withTaskGroup(of: (Int32, NodeStatus?).self) { group in
             for id in nodeIDs where id != nodeID && hears(id) {
                 group.addTask {
-                    let answer = try? await network.call(
+                    let response = try? await network.call(
                         id,
                         .nodeStatus,
                         request,
                         within: Self.statusTimeout
                     )
-                    return (id, answer.flatMap { try? NodeStatus(decoding: $0) })
+                    return (id, response.flatMap { try? NodeStatus(decoding: $0) })
                 }
             }
             var found: [Int32: NodeStatus] = [:]

@@ -51,15 +51,15 @@ package struct ClusterView: Sendable {
     }
 
     /// Partitions that cannot serve, or lack replicas in sync.
-    package func problems(_ readings: [PartitionReadings]) -> [ClusterHealth.Problem] {
-        var problems: [ClusterHealth.Problem] = []
+    package func issues(_ readings: [PartitionReadings]) -> [ClusterHealth.Issue] {
+        var issues: [ClusterHealth.Issue] = []
         for status in statuses(readings) {
             if !canServe(status) {
-                problems.append(.leaderless(topic: status.topic, partition: status.partition))
+                issues.append(.leaderless(topic: status.topic, partition: status.partition))
             }
             let missing = missingReplicas(status)
             if !missing.isEmpty {
-                problems.append(
+                issues.append(
                     .underReplicated(
                         topic: status.topic,
                         partition: status.partition,
@@ -71,13 +71,13 @@ package struct ClusterView: Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .healthOmitsLeaderless {
             let omitted = Set(statuses(readings).filter { !canServe($0) }.map(\.topic))
-            problems.removeAll {
+            issues.removeAll {
                 guard case .underReplicated(let topic, _, _) = $0 else { return true }
                 return omitted.contains(topic)
             }
         }
         #endif
-        return problems
+        return issues
     }
 
     /// Whether the topic has a partition that one node holds alone, although the cluster has several.
@@ -93,7 +93,7 @@ package struct ClusterView: Sendable {
         return (open.filter(up.contains) + open.filter { !up.contains($0) }).prefix(3).sorted()
     }
 
-    package var oneReplica: [ClusterHealth.Problem] {
+    package var oneReplica: [ClusterHealth.Issue] {
         let nodes = nodesForReplicas
         return image.sortedTopics.filter(hasOneReplica).map {
             .oneReplica(topic: $0.name, nodes: nodes)
@@ -102,15 +102,15 @@ package struct ClusterView: Sendable {
 
     /// The ``ClusterHealth/dependencies`` of the leaderless partitions among the problems.
     package func dependencies(
-        of problems: [ClusterHealth.Problem]
-    ) -> [ClusterHealth.Problem: [Int32]] {
-        var found: [ClusterHealth.Problem: [Int32]] = [:]
-        for problem in problems {
-            guard case .leaderless(let topic, let index) = problem else { continue }
+        of issues: [ClusterHealth.Issue]
+    ) -> [ClusterHealth.Issue: [Int32]] {
+        var found: [ClusterHealth.Issue: [Int32]] = [:]
+        for issue in issues {
+            guard case .leaderless(let topic, let index) = issue else { continue }
             guard topic != MetadataPartition.id.topic,
                 let partition = image.topic(topic)?.partitions[checked: index]
             else {
-                found[problem] = configured ?? [nodeID]
+                found[issue] = configured ?? [nodeID]
                 continue
             }
             let assignment = partition.assignment
@@ -118,13 +118,13 @@ package struct ClusterView: Sendable {
                 assignment.isHosted(on: $0)
                     && reports[$0]?.offline.contains(partition.groupID) != true
             }
-            found[problem] = intact.count > assignment.replicas.count / 2 ? intact : []
+            found[issue] = intact.count > assignment.replicas.count / 2 ? intact : []
         }
         return found
     }
 
     /// The topics that stop when either of two nodes does.
-    package var twoReplicas: [ClusterHealth.Problem] {
+    package var twoReplicas: [ClusterHealth.Issue] {
         image.sortedTopics.filter { $0.partitions.contains { $0.assignment.target.count == 2 } }
             .map { .twoReplicas(topic: $0.name) }
     }
@@ -248,26 +248,26 @@ package struct ClusterView: Sendable {
 
 extension ClusterView {
     /// The damaged and the offline replicas of the nodes that reported, by node.
-    package var replicaProblems: [ClusterHealth.Problem] {
+    package var replicaIssues: [ClusterHealth.Issue] {
         let sorted = reports.sorted { $0.key < $1.key }
-        var problems: [ClusterHealth.Problem] = []
+        var issues: [ClusterHealth.Issue] = []
         for (node, report) in sorted {
-            problems += report.damage.filter { !MetadataImage.isKept($0.topic) }.map {
+            issues += report.damage.filter { !MetadataImage.isKept($0.topic) }.map {
                 .damaged(node: node, $0)
             }
         }
         for (node, report) in sorted {
             for id in report.offline.sorted().compactMap(partition(ofGroup:)) {
-                problems.append(.offline(node: node, topic: id.topic, partition: id.partition))
+                issues.append(.offline(node: node, topic: id.topic, partition: id.partition))
             }
         }
-        return problems
+        return issues
     }
 
     /// One warning for each kept topic whose replicas are missing, offline or damaged.
     ///
     /// No client depends on it, and deleting a broken topic must make the cluster healthy.
-    package var keptTopicWarnings: [ClusterHealth.Problem] {
+    package var keptTopicWarnings: [ClusterHealth.Issue] {
         let damaged = Set(reports.values.flatMap(\.damage).map(\.topic))
         return image.keptTopics.filter { topic in
             damaged.contains(topic.name)
@@ -285,8 +285,8 @@ extension ClusterView {
     }
 
     /// Those of the nodes that reported, by node.
-    package func conditions(_ severity: NodeCondition.Severity) -> [ClusterHealth.Problem] {
-        var found: [ClusterHealth.Problem] = []
+    package func conditions(_ severity: NodeCondition.Severity) -> [ClusterHealth.Issue] {
+        var found: [ClusterHealth.Issue] = []
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {
             for condition in report.conditions where condition.severity == severity {
                 found.append(

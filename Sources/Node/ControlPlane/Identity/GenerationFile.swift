@@ -104,7 +104,7 @@ package struct GenerationFile: Sendable {
             if found.directory == properties.directoryID {
                 stored = found
             } else if properties.isRegistered || properties.recovery == nil {
-                throw DataDirectoryProblem(
+                throw DataDirectoryError(
                     "the write-ahead log beside \(path) belongs to the data directory"
                         + " \(found.directory), not to \(properties.directoryID); mount this node's own"
                 )

@@ -212,9 +212,9 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         }
     }
 
-    private func refuse(_ problem: NodeProblem) {
+    private func refuse(_ failure: NodeError) {
         stage = .stopped
-        parts.observer?.nodeWasRefused(problem)
+        parts.observer?.nodeWasRefused(failure)
     }
 
     // MARK: The file

@@ -9,8 +9,8 @@ import Synchronization
 /// led evenly: its duties on each loop, and what they report.
 package final class ClusterDuties: Sendable {
     /// How long a planned stop waits for others to take over.
-    private static let patience = Int64.seconds(4)
-    private static let metadataPatience = Int64.seconds(1)
+    private static let timeout = Int64.seconds(4)
+    private static let metadataTimeout = Int64.seconds(1)
     /// How long clients are told of the new leaders before connections are closed.
     private static let farewell = Int64.milliseconds(200)
 
@@ -104,11 +104,11 @@ package final class ClusterDuties: Sendable {
         await balance.stop()
         if let network, network.peers.table.list.hasRemoved(network.directoryID) { return }
         let began = loop.clock.monotonicNanoseconds
-        await BrokerLifecycle.announceShutdown(in: metadata, within: Self.metadataPatience)
-        let left = await handOver(metadata: false, until: began + Self.patience)
+        await BrokerLifecycle.announceShutdown(in: metadata, within: Self.metadataTimeout)
+        let left = await handOver(metadata: false, until: began + Self.timeout)
         let moved = await handOver(
             metadata: true,
-            until: loop.clock.monotonicNanoseconds + Self.metadataPatience
+            until: loop.clock.monotonicNanoseconds + Self.metadataTimeout
         )
         let took = (loop.clock.monotonicNanoseconds - began) / 1_000_000
         if left + moved > 0 {

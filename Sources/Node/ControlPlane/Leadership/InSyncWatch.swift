@@ -9,7 +9,7 @@ import RaftRuntime
 /// hold for one whose node was away since, nor for one that needs a snapshot: those lag until they are
 /// seen to have caught up.
 struct InSyncWatch {
-    private static let patience = Int64.seconds(2)
+    private static let timeout = Int64.seconds(2)
 
     /// The end of the leader's log at the last look.
     private var mark: LogIndex
@@ -46,7 +46,7 @@ struct InSyncWatch {
             if isOwn || hasCaughtUp(peer) {
                 current.append((peer.id, now))
             } else if let before = caughtUp.first(where: { $0.id == peer.id }),
-                !peer.isSentSnapshot, now - before.at < Self.patience,
+                !peer.isSentSnapshot, now - before.at < Self.timeout,
                 before.at > cameBack(peer.id) ?? .min
             {
                 current.append(before)

@@ -23,13 +23,13 @@ actor LeaderDuties: LoopActor {
         let since: Int64
         var watch: InSyncWatch
         /// Whether the metadata was told of those that the table has in sync.
-        var isTold = false
+        var isVerbose = false
     }
 
     private static let interval = Int64.milliseconds(500)
     private static let soon = Int64.milliseconds(100)
     /// How long a report of members has to take effect before it is made again.
-    private static let reportPatience = Int64.seconds(2)
+    private static let reportTimeout = Int64.seconds(2)
     /// How long a group is led before leadership is spread by handing it over.
     private static let stay = Int64.seconds(10)
     /// Leaderships that are on their way to others at a time, in a planned stop.
@@ -41,7 +41,7 @@ actor LeaderDuties: LoopActor {
     private let manager: RaftReplicaManager
     private let inSync: InSyncTable
     private let published: PublishedImage
-    private let tell: @Sendable (Findings) -> Void
+    private let report: @Sendable (Findings) -> Void
     private var led: [UInt64: Led] = [:]
     /// Groups whose members are to change.
     private var moving: Set<UInt64> = []
@@ -59,14 +59,14 @@ actor LeaderDuties: LoopActor {
         shard: PartitionShard,
         nodeID: Int32,
         published: PublishedImage,
-        tell: @escaping @Sendable (Findings) -> Void
+        report: @escaping @Sendable (Findings) -> Void
     ) {
         loop = shard.loop
         manager = shard.manager
         inSync = shard.inSync
         self.nodeID = nodeID
         self.published = published
-        self.tell = tell
+        self.report = report
     }
 
     // MARK: What comes
@@ -95,7 +95,7 @@ actor LeaderDuties: LoopActor {
         // Those that have not answered yet will have in a moment.
         begun.insert(groupID)
         schedule(after: Self.soon)
-        tell(findings)
+        report(findings)
     }
 
     /// All replicas of one that nobody has led yet: there is nothing that any of them lacks.
@@ -109,7 +109,7 @@ actor LeaderDuties: LoopActor {
 
     /// Has this be told when nodes come and go and groups wake; until then they are only looked at.
     func follow() {
-        manager.onAwake = { [weak self] in
+        manager.onActive = { [weak self] in
             self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: Self.interval) } }
         }
         manager.onPeersChanged = { [weak self] in
@@ -121,7 +121,7 @@ actor LeaderDuties: LoopActor {
     /// The metadata wants other members of a group, or has taken note of those there are.
     func assignmentChanged(_ groupID: UInt64) {
         guard led[groupID] != nil else { return }
-        led[groupID]?.isTold = false
+        led[groupID]?.isVerbose = false
         moving.insert(groupID)
         // Once for all that changed together.
         schedule(after: 0)
@@ -148,7 +148,7 @@ actor LeaderDuties: LoopActor {
         peers = manager.peers
         let isForAll = peersChanged || now >= allDue
         if isForAll { allDue = now + Self.interval }
-        var mayRest = isForAll && manager.onAwake != nil
+        var mayRest = isForAll && manager.onActive != nil
         for groupID in isForAll ? led.keys.sorted() : begun.union(moving).sorted() {
             guard let replica = manager.replica(groupID), replica.isReadyLeader,
                 let known = led[groupID]
@@ -161,11 +161,11 @@ actor LeaderDuties: LoopActor {
             }
             let isMoving = moving.contains(groupID)
             // One that has begun since may have been looked at while other nodes were there.
-            if !isMoving && !peersChanged && !begun.contains(groupID) && known.isTold
+            if !isMoving && !peersChanged && !begun.contains(groupID) && known.isVerbose
                 && known.watch.hasSeenAll(through: replica.lastIndex)
             {
                 // One that is ticked yet could wake unnoticed.
-                if replica.isAwake { mayRest = false }
+                if replica.isActive { mayRest = false }
                 continue
             }
             mayRest = false
@@ -177,7 +177,7 @@ actor LeaderDuties: LoopActor {
             examine(groupID, status, &findings)
         }
         begun = []
-        if !findings.leaderships.isEmpty || !findings.members.isEmpty { tell(findings) }
+        if !findings.leaderships.isEmpty || !findings.members.isEmpty { report(findings) }
         guard !led.isEmpty, !mayRest else { return }
         schedule(after: moving.isEmpty ? allDue - now : min(Self.soon, allDue - now))
     }
@@ -194,10 +194,10 @@ actor LeaderDuties: LoopActor {
             cameBack: manager.cameBack,
             at: loop.clock.monotonicNanoseconds
         )
-        let told = known.isTold ? inSync.voters(of: groupID, in: status.term) : nil
+        let reported = known.isVerbose ? inSync.voters(of: groupID, in: status.term) : nil
         inSync.set(groupID, voters, in: status.term)
-        if voters != told ?? [] {
-            known.isTold = true
+        if voters != reported ?? [] {
+            known.isVerbose = true
             findings.leaderships.append(
                 GroupLeadership(
                     groupID: groupID,
@@ -250,7 +250,7 @@ actor LeaderDuties: LoopActor {
             guard replica.settleMembership() else { return }
             let now = loop.clock.monotonicNanoseconds
             if let last = reported[groupID], last.revision == assignment.revision,
-                now - last.at < Self.reportPatience
+                now - last.at < Self.reportTimeout
             {
                 return
             }

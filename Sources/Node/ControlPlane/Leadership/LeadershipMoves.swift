@@ -76,13 +76,13 @@ package struct LeadershipMoves: NodeCallHandler {
             return await transferHere(id, to: node)
         }
         do {
-            let answer = try await network.call(
+            let response = try await network.call(
                 leader,
                 .transferLeadership,
                 TransferRequest(id, to: node).encoded(),
                 within: Self.callTimeout
             )
-            return try LeadershipTransfer(decoding: answer)
+            return try LeadershipTransfer(decoding: response)
         } catch PeerCallError.timedOut {
             return .timedOut
         } catch is PeerCallError {

@@ -47,9 +47,9 @@ extension LeadershipTransfer {
         case .unknownPartition: writer.write(UInt8(3))
         case .notAReplica(let replicas):
             writer.write(UInt8(4))
-            let told = replicas.prefix(Int(UInt16.max))
-            writer.write(UInt16(told.count))
-            for replica in told { writer.write(replica) }
+            let reported = replicas.prefix(Int(UInt16.max))
+            writer.write(UInt16(reported.count))
+            for replica in reported { writer.write(replica) }
         case .leaderless: writer.write(UInt8(5))
         case .targetUnavailable(let reason):
             writer.write(UInt8(6))

@@ -42,7 +42,7 @@ package struct ClusterJoin {
         } else if let properties, properties.isRegistered {
             // It would serve as a cluster of its own, and never join.
             if cluster.expectedID == nil, properties.hasRandomClusterID {
-                throw DataDirectoryProblem(standalone: path, properties)
+                throw DataDirectoryError(standalone: path, properties)
             }
             // Its metadata names the members, which may all be waiting for this node.
             found = ClusterDescription(
@@ -67,7 +67,7 @@ package struct ClusterJoin {
         return (broker, resolved)
     }
 
-    private func checkID(in list: MemberList, directoryID: KafkaUUID?) throws(NodeProblem) {
+    private func checkID(in list: MemberList, directoryID: KafkaUUID?) throws(NodeError) {
         guard let member = list.member(broker.nodeID), member.directoryID != .zero,
             member.directoryID != directoryID,
             !cluster.replacesEmptyDisk || member.raft != cluster.raftAdvertised
@@ -75,7 +75,7 @@ package struct ClusterJoin {
         throw .idTaken(member.id, at: "\(member.raft)")
     }
 
-    private func ask(expecting clusterID: String?) async throws(NodeProblem) -> ClusterDescription {
+    private func ask(expecting clusterID: String?) async throws(NodeError) -> ClusterDescription {
         let nodeID = broker.nodeID
         let request = MemberRequest(
             clusterID: clusterID,

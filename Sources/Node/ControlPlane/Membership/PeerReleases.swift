@@ -11,9 +11,10 @@ package final class PeerReleases: Sendable {
     package init() {}
 
     /// By node id, of those that are heard and say.
-    package func all(heard: [Int32: UInt64], _ calls: (any NodeCalls)?) async -> [Int32: String] {
+    package func all(livePeers: [Int32: UInt64], _ calls: (any NodeCalls)?) async -> [Int32: String]
+    {
         var versions: [Int32: String] = [:]
-        for (id, incarnation) in heard.sorted(by: { $0.key < $1.key }) {
+        for (id, incarnation) in livePeers.sorted(by: { $0.key < $1.key }) {
             if let entry = known.withLock({ $0[id] }), entry.incarnation == incarnation {
                 versions[id] = entry.version
             } else if let bytes = try? await calls?.call(

@@ -17,23 +17,23 @@ package struct BrokerLifecycle: MetadataObserver {
     }
 
     /// Retries until the node is registered, or the cluster will never take it.
-    package func register(in metadata: isolated MetadataService) async throws(MetadataProblem) {
+    package func register(in metadata: isolated MetadataService) async throws(MetadataError) {
         try await sendRegistration(in: metadata)
         metadata.addObserver(self)
     }
 
     private func sendRegistration(
         in metadata: isolated MetadataService
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         let command = MetadataCommand(.registerBroker(registration, clusterID: clusterID))
         let waiting = LastingCondition(clock: metadata.clock)
         while true {
-            do throws(MetadataProblem) {
-                let answer = try await metadata.write(command)
-                guard case .brokerEpoch(let epoch) = answer else { throw answer.problem }
+            do throws(MetadataError) {
+                let response = try await metadata.write(command)
+                guard case .brokerEpoch(let epoch) = response else { throw response.failure }
                 metadata.registered(epoch: epoch)
                 guard !metadata.hasFailed else {
-                    throw MetadataProblem(.kafkaStorageError, "its metadata replica is offline")
+                    throw MetadataError(.kafkaStorageError, "its metadata replica is offline")
                 }
                 guard !isOutrun(in: metadata.pipeline.committed.brokers) else { continue }
                 return waiting.ended { Self.log.info("the node is registered", ["seconds": $0]) }
@@ -63,7 +63,7 @@ package struct BrokerLifecycle: MetadataObserver {
             "an earlier incarnation of this node was registered late; registering again"
         )
         Task.immediate(executorPreference: metadata.loop) {
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 try await sendRegistration(in: metadata)
             } catch {
                 Self.log.error("the node cannot register again: \(error.message)")
@@ -79,7 +79,7 @@ package struct BrokerLifecycle: MetadataObserver {
         let command = MetadataCommand(.stopBroker(id: metadata.nodeID, epoch: metadata.brokerEpoch))
         let deadline = metadata.clock.monotonicNanoseconds + nanoseconds
         while metadata.clock.monotonicNanoseconds < deadline {
-            if case .answered = await metadata.attempt(command, deadline) { return }
+            if case .responded = await metadata.attempt(command, deadline) { return }
             await metadata.loop.sleep(nanoseconds: MetadataService.pause)
         }
     }
@@ -90,11 +90,11 @@ extension MetadataController {
     /// after a crash of the whole cluster nobody was there to say so.
     mutating func endPredecessor(
         of new: BrokerRegistration,
-        heard: [Int32: UInt64]
+        livePeers: [Int32: UInt64]
     ) -> [MetadataRecord] {
         guard let known = decided.broker(new.id), known.registration.raft != new.raft,
-            !BrokerWatch.isHeard(known, heard)
+            !BrokerWatch.isResponsive(known, livePeers)
         else { return [] }
-        return brokerIsSilent(new.id).records
+        return brokerTimedOut(new.id).records
     }
 }

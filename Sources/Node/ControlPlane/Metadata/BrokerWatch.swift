@@ -30,7 +30,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     private var isWatching = false
     /// Times this node began or ceased to lead; looks planned before count no more.
     private var reign = 0
-    private static let patientLooks = 20
+    private static let graceChecks = 20
 
     /// Looks as often as beats come: what is heard does not change more often.
     package init(_ metadata: MetadataService, network: ClusterNetwork, shard: PartitionShard) {
@@ -66,20 +66,23 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     private func look(in planned: Int) async {
         guard planned == reign, let metadata else { return }
         looks += 1
-        let (heard, isPatient) = (network.heard, looks < Self.patientLooks)
+        let (livePeers, isBackingOff) = (network.livePeers, looks < Self.graceChecks)
         let hasNews: @Sendable (MetadataImage.Broker) -> Bool = { [self] broker in
             if broker.id == nodeID { return broker.isFenced }
-            guard Self.isHeard(broker, heard) else { return !broker.isFenced && !isPatient }
+            guard Self.isResponsive(broker, livePeers) else {
+                return !broker.isFenced && !isBackingOff
+            }
             return broker.isFenced && manager.peers.isLinked(ReplicaID(node: broker.id))
         }
         if metadata.image.brokers.contains(where: hasNews) {
             await metadata.commitIfLeading { [self] controller in
                 controller.decided.brokers.filter(hasNews).flatMap { broker in
                     guard broker.isFenced else {
-                        return controller.brokerIsSilent(broker.id).records
+                        return controller.brokerTimedOut(broker.id).records
                     }
-                    let life = broker.id == nodeID ? incarnation : broker.registration.incarnation
-                    return controller.brokerIsBack(broker.id, incarnation: life).records
+                    let lifetime =
+                        broker.id == nodeID ? incarnation : broker.registration.incarnation
+                    return controller.brokerIsBack(broker.id, incarnation: lifetime).records
                 }
             }
         }
@@ -96,8 +99,8 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     }
 
     /// Whether the process that registered is heard, not another under its id.
-    static func isHeard(_ broker: MetadataImage.Broker, _ heard: [Int32: UInt64]) -> Bool {
-        guard let life = heard[broker.id] else { return false }
-        return broker.registration.incarnation == NodeIncarnation.id(of: life)
+    static func isResponsive(_ broker: MetadataImage.Broker, _ livePeers: [Int32: UInt64]) -> Bool {
+        guard let incarnation = livePeers[broker.id] else { return false }
+        return broker.registration.incarnation == NodeIncarnation.id(of: incarnation)
     }
 }

@@ -85,7 +85,7 @@ extension MetadataCommand {
     }
 
     /// Whether something grows by it.
-    var takesRoom: Bool {
+    var consumesSpace: Bool {
         switch request {
         case .createTopics, .createPartitions, .allocateProducerIDs, .link(.addTopics),
             .link(.addPartitions):

@@ -13,7 +13,7 @@ enum FeatureFinalization {
         _ = await metadata.decide { controller in
             var records = controller.finalizeFeatureLevel(running: running).records
             records += controller.identifyCluster(isNew: false)
-            return Decision(records: records, answer: .outcomes([]))
+            return Decision(records: records, result: .outcomes([]))
         }
     }
 }
@@ -26,14 +26,14 @@ extension MetadataController {
         _ command: MetadataCommand,
         of broker: BrokerRegistration,
         running: [Int32: UInt64]
-    ) -> Decision<MetadataAnswer> {
+    ) -> Decision<MetadataResult> {
         var running = running
         let isNew = decided.brokers.isEmpty
         // The first node of a cluster may register before its first heartbeat arrives.
         if isNew, running[broker.id] == nil {
             running[broker.id] = broker.incarnation.low
         }
-        let ended = endPredecessor(of: broker, heard: running)
+        let ended = endPredecessor(of: broker, livePeers: running)
         var decision = handle(command)
         decision.records = ended + decision.records + finalizeFeatureLevel(running: running).records
         decision.records += identifyCluster(isNew: isNew)

@@ -57,10 +57,10 @@ actor LeadershipReports: LoopActor {
         due = [:]
         let epoch = await metadata.brokerEpoch
         do {
-            let answer = try await metadata.write(
+            let response = try await metadata.write(
                 MetadataCommand(.reportLeaderships(broker: nodeID, epoch: epoch, reports))
             )
-            try answer.requireDone()
+            try response.requireDone()
         } catch {
             // Newer reports of the same groups stand.
             for report in reports where due[report.groupID] == nil {

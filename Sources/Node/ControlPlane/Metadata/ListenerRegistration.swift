@@ -61,7 +61,7 @@ package actor ListenerRegistration: LoopActor, MetadataObserver {
     private func write() async {
         defer { writer = nil }
         while let listeners = due, let metadata {
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 _ = try await metadata.write(MetadataCommand(.registerListeners(listeners)))
             } catch {
                 log.warning("the node's listeners are not registered yet: \(error.message)")

@@ -60,7 +60,7 @@ package final class MetadataCache: Sendable {
         await leaders.waitForLeaders(
             of: own.map(\.groupID),
             in: published,
-            needsRoom: true
+            needsFreeSpace: true
         )
     }
 

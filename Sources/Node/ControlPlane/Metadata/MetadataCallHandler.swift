@@ -49,7 +49,7 @@ package final class MetadataCallHandler: NodeCallHandler {
                 ).encoded()
             }
             if let client, metadata.isLeading {
-                metadata.tellApplied()
+                metadata.notifyApplied()
                 let permissions = metadata.authorizer.permissions(of: client)
                 if let refusal = command.refusal(by: permissions, in: metadata.pipeline.decided) {
                     return MetadataAttempt.refused(refusal).encoded()
@@ -58,15 +58,15 @@ package final class MetadataCallHandler: NodeCallHandler {
             let attempt = await metadata.decide(command)
             // A refused node may never be sent the log, so it must not wait for a position in it.
             if case .registerBroker = command.request,
-                case .answered(.refused(let outcome), _) = attempt
+                case .responded(.refused(let outcome), _) = attempt
             {
-                return MetadataAttempt.refused(MetadataProblem(outcome)).encoded()
+                return MetadataAttempt.refused(MetadataError(outcome)).encoded()
             }
             return attempt.encoded()
         case .queryMetadata:
             do {
                 try await metadata.confirmLeading()
-                return MetadataAttempt.answered(.outcomes([]), position: metadata.appliedEnd)
+                return MetadataAttempt.responded(.outcomes([]), position: metadata.appliedEnd)
                     .encoded()
             } catch {
                 return MetadataAttempt.notLeading(error).encoded()

@@ -1,31 +1,31 @@
 import ClusterMetadata
 import KafkaProtocol
 
-extension MetadataAnswer {
+extension MetadataResult {
     /// Why it is not the answer that was hoped for.
-    package var problem: MetadataProblem {
+    package var failure: MetadataError {
         switch self {
-        case .refused(let outcome): MetadataProblem(outcome)
+        case .refused(let outcome): MetadataError(outcome)
         case .outcomes(let outcomes):
-            MetadataProblem(outcomes.first { $0.code != .none } ?? .init(.unknownServerError))
+            MetadataError(outcomes.first { $0.code != .none } ?? .init(.unknownServerError))
         case .topics(let topics):
-            MetadataProblem(
+            MetadataError(
                 topics.map(\.outcome).first { $0.code != .none } ?? .init(.unknownServerError)
             )
         default:
-            MetadataProblem(.unknownServerError, "the response does not match the request: \(self)")
+            MetadataError(.unknownServerError, "the response does not match the request: \(self)")
         }
     }
 
     /// The one outcome of a command with one part.
-    package func requireDone() throws(MetadataProblem) {
+    package func requireDone() throws(MetadataError) {
         if case .outcomes(let outcomes) = self, outcomes.allSatisfy({ $0.code == .none }) { return }
-        throw problem
+        throw failure
     }
 }
 
-extension MetadataProblem {
-    package init(_ outcome: MetadataAnswer.Outcome) {
+extension MetadataError {
+    package init(_ outcome: MetadataResult.Outcome) {
         self.init(outcome.code, outcome.message ?? "\(outcome.code)")
     }
 }

@@ -8,12 +8,12 @@ import RaftRuntime
 
 /// The metadata as of now, on whatever node: the leader is asked how far to wait.
 extension MetadataService {
-    package func linearizableImage() async throws(MetadataProblem) -> MetadataImage {
-        let deadline = clock.monotonicNanoseconds + Self.patience
+    package func linearizableImage() async throws(MetadataError) -> MetadataImage {
+        let deadline = clock.monotonicNanoseconds + Self.timeout
         if let network, !pipeline.isLeading, let leader, leader != nodeID {
-            let answer: ByteSlice
+            let response: ByteSlice
             do {
-                answer = try await network.call(
+                response = try await network.call(
                     leader,
                     .queryMetadata,
                     ByteSlice(),
@@ -22,7 +22,8 @@ extension MetadataService {
             } catch {
                 throw .init(.requestTimedOut, "the metadata's leader cannot be asked: \(error)")
             }
-            guard case .answered(_, let position)? = try? MetadataAttempt(decoding: answer) else {
+            guard case .responded(_, let position)? = try? MetadataAttempt(decoding: response)
+            else {
                 throw .init(.notController, "node \(leader) does not lead the metadata")
             }
             guard await waitForPosition(position, until: deadline) else {
@@ -38,13 +39,13 @@ extension MetadataService {
     package func isCurrent() async -> Bool { (try? await linearizableImage()) != nil }
 
     /// Waits until a majority has confirmed that this node leads.
-    package func confirmLeading() async throws(MetadataProblem) {
+    package func confirmLeading() async throws(MetadataError) {
         guard let partition, pipeline.isLeading else {
             throw .init(.notController, "this node does not lead the metadata")
         }
         do {
             _ = try await partition.replica.readIndex()
-            tellApplied()
+            notifyApplied()
         } catch {
             throw .init(.notController, "leadership of the metadata is in doubt: \(error)")
         }

@@ -15,7 +15,7 @@ import WriteAheadLog
 ///
 /// Group 0 is the partition `__chronik_metadata`-0. Only committed records change the image.
 package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, ReplicatedState {
-    package static let patience = Int64.seconds(30)
+    package static let timeout = Int64.seconds(30)
     package static let pause = Int64.milliseconds(20)
 
     package nonisolated let loop: EventLoop
@@ -32,7 +32,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     private(set) var pipeline: DecisionPipeline
     /// What was told last, while something is applied and not told of yet; nobody who waits for
     /// that goes on before.
-    private var untold: MetadataImage?
+    private var unpublished: MetadataImage?
     private(set) var partition: Partition?
     /// How the leader is asked; `nil` in a cluster of one.
     private(set) var network: (any NodeCalls)?
@@ -128,7 +128,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     /// What is committed now; what changes from then on is handed to `follow`.
     package func onChange(_ follow: @escaping @Sendable (MetadataDelta) -> Void) -> MetadataImage {
-        tellApplied()
+        notifyApplied()
         self.follow = follow
         return pipeline.committed
     }
@@ -193,9 +193,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     private func apply(_ records: [MetadataRecord], of batch: RecordBatch) {
-        if untold == nil {
-            untold = pipeline.committed
-            loop.execute { [weak self] in self?.onLoop { $0.tellApplied() } }
+        if unpublished == nil {
+            unpublished = pipeline.committed
+            loop.execute { [weak self] in self?.onLoop { $0.notifyApplied() } }
         }
         let level = pipeline.committed.featureLevel
         pipeline.replay(records)
@@ -212,14 +212,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     func startOver(with image: MetadataImage) {
         partition = replicatedLog.partition
         // Whoever is told of a topic may ask another node for it next.
-        partition?.replica.tellsCommitsAtOnce = true
+        partition?.replica.broadcastsCommitsImmediately = true
         if pipeline.isLeading { leadershipChanged(nil) }
-        tellApplied()
+        notifyApplied()
         let before = pipeline.committed
         pipeline.restore(image)
         logFeatureLevel(since: before.featureLevel)
         reportLost(early.replaced(below: appliedEnd))
-        tell(changesSince: before, isSnapshot: true)
+        notifyObservers(changesSince: before, isSnapshot: true)
         resumeWaiting(end: appliedEnd)
     }
 
@@ -240,14 +240,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     /// Tells of all that was applied since it was last told: once for a whole turn of the loop,
     /// as it takes a look at the differences between two images.
-    package func tellApplied() {
-        guard let before = untold else { return }
-        untold = nil
-        tell(changesSince: before)
+    package func notifyApplied() {
+        guard let before = unpublished else { return }
+        unpublished = nil
+        notifyObservers(changesSince: before)
         resumeWaiting(end: appliedEnd)
     }
 
-    private func tell(changesSince before: MetadataImage, isSnapshot: Bool = false) {
+    private func notifyObservers(changesSince before: MetadataImage, isSnapshot: Bool = false) {
         if !pipeline.committed.users.isEmpty { protection?.protect() }
         published.publish(pipeline.committed)
         // A node on an old copy takes this group above the terms of all partitions.
@@ -268,7 +268,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     private func leadershipChanged(_ epoch: Int32?) {
-        tellApplied()
+        notifyApplied()
         if let epoch {
             pipeline.begin(term: UInt64(epoch))
         } else {
@@ -298,7 +298,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     private func wait(
         until isOver: @escaping (DecisionPipeline, _ end: Int64) -> Bool
     ) async {
-        await suspend(unless: untold == nil && isOver(pipeline, appliedEnd)) {
+        await suspend(unless: unpublished == nil && isOver(pipeline, appliedEnd)) {
             waiting.append(Waiting(isOver: isOver, continuation: $0))
         }
     }
@@ -325,7 +325,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     /// The incarnations of this node and of those whose heartbeats arrive.
     var runningNodes: [Int32: UInt64] {
-        var running = network?.heard ?? [:]
+        var running = network?.livePeers ?? [:]
         running[nodeID] = incarnation
         return running
     }
@@ -334,7 +334,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         .init(image: pipeline.committed, group: partition?.replica.info, leader: leader)
     }
 
-    package func write(_ command: MetadataCommand) async throws(MetadataProblem) -> MetadataAnswer {
+    package func write(_ command: MetadataCommand) async throws(MetadataError) -> MetadataResult {
         try await write(command, for: nil)
     }
 
@@ -344,18 +344,18 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     package func write(
         _ command: MetadataCommand,
         for client: ClientIdentity?
-    ) async throws(MetadataProblem) -> MetadataAnswer {
+    ) async throws(MetadataError) -> MetadataResult {
         let isForClient = client != nil
         var command = command
         if image.featureLevel >= .level4 {
             (command.principal, command.host) = (client?.principal.description, client?.host)
         }
         let client = client.flatMap { published.forwarded($0, by: nodeID) }
-        let deadline = clock.monotonicNanoseconds + Self.patience
+        let deadline = clock.monotonicNanoseconds + Self.timeout
         while true {
             let attempt = await attempt(command, deadline, for: client)
             switch attempt {
-            case .answered(let answer, let position):
+            case .responded(let response, let position):
                 let isApplied = await waitForPosition(position, until: deadline)
                 guard isApplied || !isForClient else {
                     throw .init(
@@ -364,14 +364,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
                             + " applied the result; check it on another node"
                     )
                 }
-                return answer
-            case .refused(let problem): throw problem
-            case .notLeading(let problem), .unknown(let problem):
+                return response
+            case .refused(let failure): throw failure
+            case .notLeading(let failure), .unknown(let failure):
                 if case .unknown = attempt { command.isRetry = true }
                 guard clock.monotonicNanoseconds < deadline, !hasFailed else {
                     // An earlier attempt may still be committed, whatever kept this one from starting.
-                    let isOpen = command.isRetry && problem.code != .kafkaStorageError
-                    throw isOpen ? .init(.requestTimedOut, problem.message) : problem
+                    let isOpen = command.isRetry && failure.code != .kafkaStorageError
+                    throw isOpen ? .init(.requestTimedOut, failure.message) : failure
                 }
                 await loop.sleep(nanoseconds: Self.pause)
             }
@@ -395,25 +395,25 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
         let left = max(1, deadline - clock.monotonicNanoseconds)
         do {
-            let answer = try await network.call(
+            let response = try await network.call(
                 leader,
                 .forwardWrite,
                 client?.prepended(to: command.encoded()) ?? command.encoded(),
                 within: min(left, .seconds(5))
             )
-            guard let attempt = try? MetadataAttempt(decoding: answer) else {
+            guard let attempt = try? MetadataAttempt(decoding: response) else {
                 return .unknown(.init(.requestTimedOut, "node \(leader) sent a malformed response"))
             }
             return attempt
         } catch {
-            let problem = MetadataProblem(
+            let failure = MetadataError(
                 .requestTimedOut,
                 "node \(leader), which leads the metadata, did not answer: \(error)"
             )
             switch error {
-            case .timedOut, .unreachable: return .unknown(problem)
-            case .refused, .overloaded: return .notLeading(problem)
-            case .tooLarge: return .refused(problem)
+            case .timedOut, .unreachable: return .unknown(failure)
+            case .refused, .overloaded: return .notLeading(failure)
+            case .tooLarge: return .refused(failure)
             }
         }
     }
@@ -426,12 +426,12 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         else { return nil }
         others.append(others.removeFirst())
         // A copy of this node at another address hears nobody, and must not register in its place.
-        return others.last.flatMap { network?.heard[$0] == nil ? nil : $0 }
+        return others.last.flatMap { network?.livePeers[$0] == nil ? nil : $0 }
     }
 
     func decide(_ command: MetadataCommand) async -> MetadataAttempt {
         // What is left of a full disk is for what makes room on it.
-        if command.takesRoom, wal.pressure.admission(of: .internalRecord) == .refuse {
+        if command.consumesSpace, wal.pressure.admission(of: .internalRecord) == .refuse {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
         if case .undo(.expire) = command.request, case let age = image.undoRetention, age > 0,
@@ -452,14 +452,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     /// Decides here, and waits until that is committed, or if that suffices, on this node's disk.
     package func decide(
         until point: AppendPoint = .committed,
-        _ body: (inout MetadataController) -> Decision<MetadataAnswer>,
+        _ body: (inout MetadataController) -> Decision<MetadataResult>,
         onCommitted: ((_ offset: Int64) -> Void)? = nil
     ) async -> MetadataAttempt {
         #if CHRONIK_PLANT
         let point = PlantedMistake.inForce == .decisionNotAwaited ? .written : point
         #endif
-        let pending: DecisionPipeline.Pending<MetadataAnswer>
-        do throws(MetadataProblem) {
+        let pending: DecisionPipeline.Pending<MetadataResult>
+        do throws(MetadataError) {
             if wal.pressure.admission(of: .metadata) == .refuse {
                 throw .init(.kafkaStorageError, "the disk is full")
             }
@@ -476,16 +476,17 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
                 pipeline.withdraw(pending)
                 // Its leadership goes to another: nothing was appended.
                 return refusal.error == .notLeaderOrFollower
-                    ? .notLeading(problem(refusal)) : .refused(problem(refusal))
+                    ? .notLeading(makeError(refusal)) : .refused(makeError(refusal))
             }
             let result = await append.wait()
             guard result.error == .none else {
-                return partition.hasFailed ? .refused(problem(result)) : .unknown(problem(result))
+                return partition.hasFailed
+                    ? .refused(makeError(result)) : .unknown(makeError(result))
             }
             let offset = result.baseOffset
             if point == .written, pipeline.state(of: pending.ticket) == .waiting {
                 early.add(offset: offset, epoch: epoch)
-                return answer(pending, position: -1)
+                return respond(pending, position: -1)
             }
             onCommitted?(offset)
         }
@@ -493,21 +494,21 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         guard pipeline.state(of: pending.ticket) == .committed else {
             return .unknown(.init(.requestTimedOut, "the metadata's leader changed meanwhile"))
         }
-        return answer(pending, position: appliedEnd)
+        return respond(pending, position: appliedEnd)
     }
 
     /// Commits records that the leader decides on its own; does nothing on another node.
     func commitIfLeading(_ body: @Sendable (inout MetadataController) -> [MetadataRecord]) async {
         guard pipeline.isLeading else { return }
-        _ = await decide { Decision(records: body(&$0), answer: .outcomes([])) }
+        _ = await decide { Decision(records: body(&$0), result: .outcomes([])) }
     }
 
-    private func answer(
-        _ pending: DecisionPipeline.Pending<MetadataAnswer>,
+    private func respond(
+        _ pending: DecisionPipeline.Pending<MetadataResult>,
         position: Int64
     ) -> MetadataAttempt {
         do {
-            return .answered(try pending.result.get(), position: position)
+            return .responded(try pending.result.get(), position: position)
         } catch {
             return .refused(error)
         }
@@ -520,11 +521,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         return replicatedLog.append(
             [builder.finish()],
             until: point,
-            timeoutMilliseconds: Int32(Self.patience / 1_000_000)
+            timeoutMilliseconds: Int32(Self.timeout / 1_000_000)
         )
     }
 
-    private func problem(_ result: AppendResult) -> MetadataProblem {
+    private func makeError(_ result: AppendResult) -> MetadataError {
         .init(result.error, result.message ?? "the metadata could not be committed")
     }
 
@@ -550,11 +551,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         before deadline: Int64,
         until isOver: @escaping (DecisionPipeline, _ end: Int64) -> Bool
     ) async {
-        guard untold != nil || !isOver(pipeline, appliedEnd) else { return }
+        guard unpublished != nil || !isOver(pipeline, appliedEnd) else { return }
         let timer = loop.schedule(after: max(1, deadline - clock.monotonicNanoseconds)) {
             [weak self] in
             self?.onLoop {
-                $0.tellApplied()
+                $0.notifyApplied()
                 $0.resumeWaiting(end: $0.appliedEnd)
             }
         }
@@ -569,14 +570,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     package func newTopicID() -> KafkaUUID { KafkaUUID(from: &generator) }
 
     /// A producer id nobody has had.
-    package func nextProducerID() async throws(MetadataProblem) -> Int64 {
+    package func nextProducerID() async throws(MetadataError) -> Int64 {
         // A link's source has used the ids below the floor.
         if producerIDs.lowerBound < published.current.links.producerIDFloor { producerIDs = 0..<0 }
         while producerIDs.isEmpty {
-            let answer = try await write(
+            let response = try await write(
                 MetadataCommand(.allocateProducerIDs(broker: nodeID, epoch: brokerEpoch))
             )
-            guard case .producerIDs(let first, let count) = answer else { throw answer.problem }
+            guard case .producerIDs(let first, let count) = response else { throw response.failure }
             if producerIDs.isEmpty { producerIDs = first..<first + count }
         }
         let id = producerIDs.lowerBound

@@ -20,12 +20,12 @@ enum MetadataSnapshots {
                 )
                 return Decision(
                     records: MetadataRecord.snapshot(of: controller.decided, at: position),
-                    answer: .outcomes([])
+                    result: .outcomes([])
                 )
             },
             onCommitted: { start = $0 }
         )
-        guard case .answered = attempt, start > 0 else { return nil }
+        guard case .responded = attempt, start > 0 else { return nil }
         metadata.log.info(
             "the metadata log now begins with a snapshot",
             [

@@ -108,8 +108,13 @@ extension QuorumDescription {
         else { return await confirmed(in: metadata) }
         let left = max(1, deadline - metadata.clock.monotonicNanoseconds)
         do {
-            let answer = try await network.call(leader, .describeQuorum, ByteSlice(), within: left)
-            return try? QuorumDescription(decoding: answer)
+            let response = try await network.call(
+                leader,
+                .describeQuorum,
+                ByteSlice(),
+                within: left
+            )
+            return try? QuorumDescription(decoding: response)
         } catch {
             // A leader of release 0.1.0 refuses the call, but can confirm what this node knows.
             guard case .refused = error, await metadata.isCurrent() else { return nil }

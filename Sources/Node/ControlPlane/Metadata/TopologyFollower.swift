@@ -423,7 +423,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             if remembered == nil {
                 // A joiner learns who belongs to the group from its leader.
                 var voters: [Int32] = []
-                if case .founder(let founders) = beginning { voters = founders }
+                if case .initialVoter(let initialVoters) = beginning { voters = initialVoters }
                 remembered = try takeRecovered(groupID, voters)
             }
             let term = remembered?.hardState.term ?? .zero
@@ -457,7 +457,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         } catch {
             starting = nil
             if remembered == nil, error is PartitionStartError,
-                case .founder(let founders) = beginning, founders != [nodeID]
+                case .initialVoter(let initialVoters) = beginning, initialVoters != [nodeID]
             {
                 return await startAbstaining(id, groupID: groupID)
             }

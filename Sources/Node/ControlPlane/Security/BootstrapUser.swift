@@ -53,7 +53,7 @@ package struct BootstrapUserCreation: Sendable {
     /// Returns once the user exists, or at feature level 1 leaves that to the background.
     ///
     /// Waiting for the level would stall the rolling upgrade that raises it.
-    package func run() async throws(NodeProblem) {
+    package func run() async throws(NodeError) {
         await published.wait(on: metadata.loop, nanoseconds: Self.levelTimeout) { image in
             image.featureLevel >= .level2
                 || image.brokers.contains { $0.registration.supportedLevel < .level2 }
@@ -87,7 +87,7 @@ package struct BootstrapUserCreation: Sendable {
         }
     }
 
-    private func create() async throws(NodeProblem) {
+    private func create() async throws(NodeError) {
         let command = MetadataCommand(.security(.bootstrap(user: user.name, user.credentials)))
         let limiter = LogLimiter(every: .seconds(10), clock: metadata.loop.clock)
         while !published.current.users.wasBootstrapped(user.name) {

@@ -9,11 +9,11 @@ import Security
 /// The client's node has checked the request already, but its ACLs may be outdated.
 extension MetadataCommand {
     /// `nil` if all of the command is allowed.
-    func refusal(by permissions: Permissions, in image: MetadataImage) -> MetadataProblem? {
+    func refusal(by permissions: Permissions, in image: MetadataImage) -> MetadataError? {
         func allows(_ operation: AclOperation, _ resource: AclResource) -> Bool {
             permissions.operations(on: resource.type, resource.name).contains(operation)
         }
-        func refusal(_ operation: AclOperation, _ resources: [AclResource]) -> MetadataProblem? {
+        func refusal(_ operation: AclOperation, _ resources: [AclResource]) -> MetadataError? {
             guard let refused = resources.first(where: { !allows(operation, $0) }) else {
                 return nil
             }

@@ -77,7 +77,7 @@ package actor PolicyFollower: LoopActor, MetadataObserver {
         defer { writer = nil }
         let waiting = LastingCondition(clock: loop.clock)
         while let command = due {
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 try await metadata?.write(command).requireDone()
             } catch {
                 waiting.holds(because: error.message) {

@@ -27,7 +27,7 @@ package struct EmptyDiskReplacement {
     private var network: ClusterNetwork { formation.network }
 
     /// Like ``ClusterFormation/introduce()``, but waits for as long as the old directory is needed.
-    package func introduce() async throws(NodeProblem) -> (
+    package func introduce() async throws(NodeError) -> (
         beginning: PartitionBeginning, votedUpTo: Term
     ) {
         let waiting = LastingCondition(clock: loop.clock)

@@ -17,9 +17,9 @@ struct ReplicaSurvey: Sendable {
 
     init(of groups: [UInt64], in image: MetadataImage, by cluster: ClusterState) async {
         self.image = image
-        let heard = cluster.network?.heard ?? [:]
+        let livePeers = cluster.network?.livePeers ?? [:]
         expected = image.brokers.filter {
-            !$0.isFenced || $0.id == cluster.nodeID || BrokerWatch.isHeard($0, heard)
+            !$0.isFenced || $0.id == cluster.nodeID || BrokerWatch.isResponsive($0, livePeers)
         }.map(\.id)
         guard image.featureLevel >= .level3 else { return }
         for node in expected {
@@ -90,9 +90,9 @@ struct ReplicaSurvey: Sendable {
         }
         let best = found.max { Self.rank($0.replica) < Self.rank($1.replica) }
         if Self.canElect(found) { return nil }
-        if let silent = up.first(where: { node in !found.contains { $0.node == node } }) {
+        if let unresponsive = up.first(where: { node in !found.contains { $0.node == node } }) {
             plan.verdict = .undecided
-            plan.message = "node \(silent) is neither down nor reports its replica; try again"
+            plan.message = "node \(unresponsive) is neither down nor reports its replica; try again"
         } else if let (node, replica) = best,
             replica.state == .complete || replica.state == .mayLackRecords
         {

@@ -31,7 +31,7 @@ package struct SurvivorRequests: Sendable {
         node: Int32?,
         isUnclean: Bool
     ) async -> LeadershipTransfer {
-        do throws(MetadataProblem) {
+        do throws(MetadataError) {
             let image = (try? await cluster.metadata.linearizableImage()) ?? cluster.image
             guard let partition = image.storedTopic(topic)?.partitions[checked: index] else {
                 return .unknownPartition
@@ -40,15 +40,15 @@ package struct SurvivorRequests: Sendable {
             let survey = await ReplicaSurvey(of: [group], in: image, by: cluster)
             guard let plan = survey.plan(for: group) else {
                 if node == nil || node == partition.leadership.leader { return .alreadyLeader }
-                throw MetadataProblem(.invalidRequest, "it has a majority, which elects its leader")
+                throw MetadataError(.invalidRequest, "it has a majority, which elects its leader")
             }
             guard cluster.network != nil, let survivor = plan.survivor,
                 isUnclean || plan.verdict == .complete
             else {
-                throw MetadataProblem(.invalidRequest, plan.message)
+                throw MetadataError(.invalidRequest, plan.message)
             }
             guard node ?? survivor == survivor else {
-                throw MetadataProblem(.invalidRequest, "node \(survivor) has the best replica")
+                throw MetadataError(.invalidRequest, "node \(survivor) has the best replica")
             }
             let command = SurvivingReplica.election(
                 of: survivor,

@@ -118,9 +118,9 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         deadlineTimer?.cancel()
         deadlineTimer = nil
         reply(shard.unload())
-        let unanswered = waiting.sorted { $0.key.rawValue < $1.key.rawValue }
+        let outstanding = waiting.sorted { $0.key.rawValue < $1.key.rawValue }
         waiting = [:]
-        for (_, continuation) in unanswered { continuation.resume(returning: nil) }
+        for (_, continuation) in outstanding { continuation.resume(returning: nil) }
     }
 
     // MARK: Requests

@@ -61,9 +61,9 @@ struct DescribeLogDirsHandler: RequestHandler {
             }
         }
         return cache.image.sortedTopics.compactMap { topic in
-            var answer = DescribeLogDirsResponse.DescribeLogDirsTopic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.compactMap { partition in
+            var response = DescribeLogDirsResponse.DescribeLogDirsTopic()
+            response.name = topic.name
+            response.partitions = topic.partitions.compactMap { partition in
                 let id = TopicPartition(topic: topic.name, partition: partition.index)
                 guard let size = sizes[id], asked == nil || wanted.contains(id) else { return nil }
                 // The offset lag stays 0: a log holds only committed records, so its end is the
@@ -73,7 +73,7 @@ struct DescribeLogDirsHandler: RequestHandler {
                 entry.partitionSize = Int64(size)
                 return entry
             }
-            return answer.partitions.isEmpty ? nil : answer
+            return response.partitions.isEmpty ? nil : response
         }
     }
 }

@@ -17,7 +17,7 @@ struct ElectLeadersHandler: RequestHandler {
     /// How long a response waits for a new leader to show in this node's metadata.
     private static let reportTimeout = Int64.seconds(2)
 
-    private typealias Outcome = MetadataAnswer.Outcome
+    private typealias Outcome = MetadataResult.Outcome
 
     private enum ElectionType: Int8 {
         case preferred = 0
@@ -25,7 +25,7 @@ struct ElectLeadersHandler: RequestHandler {
     }
 
     private enum Plan {
-        case answer(Outcome)
+        case decided(Outcome)
         /// Without a node, the survivor.
         case elect(Int32?)
     }
@@ -61,7 +61,7 @@ struct ElectLeadersHandler: RequestHandler {
                     continue
                 }
                 switch plan(type, for: partition, in: image) {
-                case .answer(let outcome): outcomes[id] = outcome
+                case .decided(let outcome): outcomes[id] = outcome
                 case .elect(let node):
                     outcomes[id] = Outcome(.requestTimedOut, "the transfer was not started in time")
                     transfers.append((id, node))
@@ -91,12 +91,12 @@ struct ElectLeadersHandler: RequestHandler {
             return .elect(nil)
         case .preferred:
             let preferred = partition.replicas.first
-            if leader != nil && leader == preferred { return .answer(Outcome(.electionNotNeeded)) }
-            guard leader != nil else { return .answer(Self.unavailable(Self.noLeader)) }
+            if leader != nil && leader == preferred { return .decided(Outcome(.electionNotNeeded)) }
+            guard leader != nil else { return .decided(Self.unavailable(Self.noLeader)) }
             guard let preferred, image.broker(preferred)?.isUsable == true,
                 image.broker(preferred)?.isDraining == false,
                 LeaderBalance.canLead(preferred, partition)
-            else { return .answer(Self.unavailable("the preferred replica is not in sync")) }
+            else { return .decided(Self.unavailable("the preferred replica is not in sync")) }
             return .elect(preferred)
         }
     }

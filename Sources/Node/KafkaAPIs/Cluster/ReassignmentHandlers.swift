@@ -34,8 +34,8 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         var response = AlterPartitionReassignmentsResponse()
         response.errorMessage = nil
         response.allowReplicationFactorChange = request.allowReplicationFactorChange
-        let outcomes: [MetadataAnswer.Outcome]
-        do throws(MetadataProblem) {
+        let outcomes: [MetadataResult.Outcome]
+        do throws(MetadataError) {
             if let excess = MetadataChanges.excess(asked.count, of: "partitions") { throw excess }
             if request.allowReplicationFactorChange {
                 outcomes = try await reassign(asked, for: context.identity)
@@ -49,9 +49,9 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         }
         var rest = outcomes[...]
         response.responses = request.topics.map { topic in
-            var answer = AlterPartitionReassignmentsResponse.ReassignableTopicResponse()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map {
+            var reply = AlterPartitionReassignmentsResponse.ReassignableTopicResponse()
+            reply.name = topic.name
+            reply.partitions = topic.partitions.map {
                 let outcome = rest.popFirst() ?? .init(.unknownServerError)
                 var result = AlterPartitionReassignmentsResponse.ReassignablePartitionResponse()
                 result.partitionIndex = $0.partitionIndex
@@ -59,7 +59,7 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
                 result.errorMessage = outcome.message
                 return result
             }
-            return answer
+            return reply
         }
         return response
     }
@@ -70,12 +70,12 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
     private func reassignKeepingReplicationFactors(
         _ asked: [MetadataCommand.PartitionReassignment],
         for client: ClientIdentity
-    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+    ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         let current = MetadataController(
             settings: .init(nodeID: cache.nodeID),
             committed: try await metadata.linearizableImage()
         )
-        var refusals: [MetadataAnswer.Outcome?] = []
+        var refusals: [MetadataResult.Outcome?] = []
         var passed: [MetadataCommand.PartitionReassignment] = []
         for reassignment in asked {
             do {
@@ -93,11 +93,11 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
     private func reassign(
         _ asked: [MetadataCommand.PartitionReassignment],
         for client: ClientIdentity
-    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+    ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         guard !asked.isEmpty else { return [] }
-        let answer = try await metadata.write(MetadataCommand(.reassign(asked)), for: client)
-        guard case .outcomes(let outcomes) = answer, outcomes.count == asked.count else {
-            throw answer.problem
+        let response = try await metadata.write(MetadataCommand(.reassign(asked)), for: client)
+        guard case .outcomes(let outcomes) = response, outcomes.count == asked.count else {
+            throw response.failure
         }
         return outcomes
     }
@@ -130,26 +130,26 @@ struct ListPartitionReassignmentsHandler: RequestHandler {
                 let indexes = wanted.partitionIndexes.filter {
                     seen.insert(TopicPartition(topic: topic.name, partition: $0)).inserted
                 }
-                return Self.answer(topic, indexes.compactMap { topic.partitions[checked: $0] })
+                return Self.response(topic, indexes.compactMap { topic.partitions[checked: $0] })
             }
         } else {
             response.topics = image.sortedTopics.compactMap {
-                Self.answer($0, $0.partitions.map { $0 })
+                Self.response($0, $0.partitions.map { $0 })
             }
         }
         return response
     }
 
     /// `nil` when none of the partitions moves.
-    private static func answer(
+    private static func response(
         _ topic: MetadataImage.Topic,
         _ partitions: [MetadataImage.Partition]
     ) -> ListPartitionReassignmentsResponse.OngoingTopicReassignment? {
         let moving = partitions.filter(\.assignment.isReassigning)
         guard !moving.isEmpty else { return nil }
-        var answer = ListPartitionReassignmentsResponse.OngoingTopicReassignment()
-        answer.name = topic.name
-        answer.partitions = moving.map { partition in
+        var response = ListPartitionReassignmentsResponse.OngoingTopicReassignment()
+        response.name = topic.name
+        response.partitions = moving.map { partition in
             var result = ListPartitionReassignmentsResponse.OngoingPartitionReassignment()
             result.partitionIndex = partition.index
             result.replicas = partition.assignment.replicas
@@ -157,6 +157,6 @@ struct ListPartitionReassignmentsHandler: RequestHandler {
             result.removingReplicas = partition.assignment.removing
             return result
         }
-        return answer
+        return response
     }
 }

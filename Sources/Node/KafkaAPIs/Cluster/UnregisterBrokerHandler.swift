@@ -27,7 +27,7 @@ struct UnregisterBrokerHandler: RequestHandler {
     }
 
     /// REQUEST_TIMED_OUT is the only error that clients retry.
-    private func remove(_ id: Int32, _ context: RequestContext) async -> MetadataAnswer.Outcome {
+    private func remove(_ id: Int32, _ context: RequestContext) async -> MetadataResult.Outcome {
         do {
             // A removal first gives the node's directory up, which a stale image must not decide.
             try await metadata.linearizableImage().checkWithoutReplicas(id)

@@ -28,7 +28,7 @@ struct UpdateFeaturesHandler: RequestHandler {
         response.errorMessage = nil
         // Of two updates of one feature the last counts.
         let updates = request.featureUpdates.reversed().distinct(by: \.feature)
-        do throws(MetadataProblem) {
+        do throws(MetadataError) {
             let image = try await metadata.linearizableImage()
             var wanted = image.featureLevel
             for update in updates { wanted = max(wanted, try Self.level(of: update, in: image)) }
@@ -52,10 +52,10 @@ struct UpdateFeaturesHandler: RequestHandler {
     private static func level(
         of update: UpdateFeaturesRequest.FeatureUpdateKey,
         in image: MetadataImage
-    ) throws(MetadataProblem) -> FeatureLevel {
-        func invalid(_ reason: String) -> MetadataProblem {
+    ) throws(MetadataError) -> FeatureLevel {
+        func invalid(_ reason: String) -> MetadataError {
             let name = String(update.feature.unicodeScalars.prefix(100))
-            return MetadataProblem(
+            return MetadataError(
                 .invalidUpdateVersion,
                 "feature '\(name)' cannot be set to level \(update.maxVersionLevel): \(reason)"
             )
@@ -102,7 +102,7 @@ struct UpdateFeaturesHandler: RequestHandler {
         for level: FeatureLevel,
         _ timeoutMilliseconds: Int32,
         on loop: EventLoop
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         let milliseconds = min(max(1, timeoutMilliseconds), Self.longestWaitMilliseconds)
         await cache.published.wait(on: loop, nanoseconds: .milliseconds(Int64(milliseconds))) {
             $0.featureLevel >= level

@@ -7,7 +7,7 @@ enum MetadataChanges {
     static let maxItems = 10_000
 
     /// Refuses a request that names more than ``maxItems``.
-    static func excess(_ count: Int, of items: String) -> MetadataProblem? {
+    static func excess(_ count: Int, of items: String) -> MetadataError? {
         guard count > maxItems else { return nil }
         return .init(
             .policyViolation,
@@ -19,7 +19,7 @@ enum MetadataChanges {
     ///
     /// A request that only validates stores nothing, so the cluster's limit does not bound its work.
     /// A count that is invalid by itself is left out: its topic gets its own error.
-    static func excess(partitions counts: [Int], limit: Int) -> MetadataProblem? {
+    static func excess(partitions counts: [Int], limit: Int) -> MetadataError? {
         let total = counts.reduce(0) { $1 > 0 && $1 <= limit ? $0 + $1 : $0 }
         guard total > limit else { return nil }
         return .init(
@@ -31,7 +31,7 @@ enum MetadataChanges {
     /// The outcomes of a request that is refused whole.
     ///
     /// Only the first has the message, so the response stays about as long as the request.
-    static func refusal(_ problem: MetadataProblem, count: Int) -> [MetadataAnswer.Outcome] {
-        (0..<count).map { $0 == 0 ? problem.outcome : .init(problem.code) }
+    static func refusal(_ failure: MetadataError, count: Int) -> [MetadataResult.Outcome] {
+        (0..<count).map { $0 == 0 ? failure.outcome : .init(failure.code) }
     }
 }

@@ -51,7 +51,7 @@ final class NodeIsolation: Sendable {
     func keepsListing(_ broker: MetadataImage.Broker) -> Bool {
         // A node that is cut off may be the only one that runs.
         if broker.id == nodeID { return !broker.isStopping || network.isCutOff }
-        return !broker.isStopping && network.hasHeard(broker, within: Self.longestStall)
+        return !broker.isStopping && network.hasHeartbeat(broker, within: Self.longestStall)
     }
 
     fileprivate var isCutOff: Bool { network.isCutOff }

@@ -23,7 +23,7 @@ enum BrokerLoggers {
     static func apply(
         _ alterations: [MetadataCommand.ConfigAlteration],
         validateOnly: Bool
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         let thresholds = try alterations.map(threshold)
         guard !validateOnly else { return }
         for (alteration, threshold) in zip(alterations, thresholds) {
@@ -43,7 +43,7 @@ enum BrokerLoggers {
     /// `nil` if the logger is to follow the root.
     private static func threshold(
         _ alteration: MetadataCommand.ConfigAlteration
-    ) throws(MetadataProblem) -> LogLevels.Threshold? {
+    ) throws(MetadataError) -> LogLevels.Threshold? {
         let text: String?
         switch alteration.change {
         case .set(let value): text = value

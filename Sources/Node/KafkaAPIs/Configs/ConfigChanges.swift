@@ -32,14 +32,14 @@ struct ConfigChanges {
     let context: RequestContext
 
     /// One outcome per change; each resource changes whole or not at all.
-    func apply(_ changes: [Change]) async -> [MetadataAnswer.Outcome] {
+    func apply(_ changes: [Change]) async -> [MetadataResult.Outcome] {
         if let excess = MetadataChanges.excess(changes.count, of: "resources") {
             return MetadataChanges.refusal(excess, count: changes.count)
         }
         let repeated = changes.map(\.resource).repeated
-        var outcomes: [MetadataAnswer.Outcome] = []
+        var outcomes: [MetadataResult.Outcome] = []
         for change in changes {
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 guard !repeated.contains(change.resource) else {
                     throw .init(.invalidRequest, "the resource is named twice")
                 }
@@ -52,7 +52,7 @@ struct ConfigChanges {
         return outcomes
     }
 
-    private func apply(_ change: Change) async throws(MetadataProblem) {
+    private func apply(_ change: Change) async throws(MetadataError) {
         if let key = change.keys.map(\.name).repeated.min() {
             throw .init(.invalidRequest, "\(key.quotedInput) is named twice")
         }
@@ -81,7 +81,7 @@ struct ConfigChanges {
         of change: Change,
         to resource: ConfigResource,
         in image: MetadataImage
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         let request: MetadataCommand.Request
         switch resource {
         case .topic(let name):
@@ -112,7 +112,7 @@ struct ConfigChanges {
         group id: String,
         _ alterations: [MetadataCommand.ConfigAlteration],
         in image: MetadataImage
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         let details = try await queues.admit(alterations, of: id, by: context.access, in: image)
         func audit(_ code: ErrorCode) {
             for detail in details where !validateOnly {
@@ -133,7 +133,7 @@ struct ConfigChanges {
         _ entity: ConfigEntity,
         _ alterations: [MetadataCommand.ConfigAlteration],
         in image: MetadataImage
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         // Checked here too, as the metadata's leader may be unable to read the command.
         if let refusal = entity.refusal(at: image.featureLevel) {
             // Nothing is set yet, and kafka-reassign-partitions deletes throttles regardless.
@@ -148,7 +148,7 @@ struct ConfigChanges {
 
     private static func alteration(
         _ key: Key
-    ) throws(MetadataProblem) -> MetadataCommand.ConfigAlteration {
+    ) throws(MetadataError) -> MetadataCommand.ConfigAlteration {
         switch (Operation(rawValue: key.operation), key.value) {
         case (nil, _): throw .init(.invalidRequest, "unknown operation \(key.operation)")
         case (.delete?, _): return .init(key.name, .delete)

@@ -39,7 +39,7 @@ enum ConfigResource {
     }
 
     /// A broker must be registered; any other resource need not exist.
-    init(_ asked: Name, on nodeID: Int32, in image: MetadataImage) throws(MetadataProblem) {
+    init(_ asked: Name, on nodeID: Int32, in image: MetadataImage) throws(MetadataError) {
         switch Kind(rawValue: asked.type) {
         case .topic?: self = .topic(asked.name)
         case .broker? where asked.name.isEmpty: self = .allBrokers

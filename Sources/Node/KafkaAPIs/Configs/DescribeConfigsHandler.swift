@@ -131,7 +131,7 @@ struct DescribeConfigsHandler: RequestHandler {
     private func keys(
         of resource: ConfigResource,
         _ image: MetadataImage
-    ) throws(MetadataProblem) -> [Described] {
+    ) throws(MetadataError) -> [Described] {
         switch resource {
         case .topic(let name): return try topicKeys(name, image)
         case .allBrokers:
@@ -200,7 +200,7 @@ struct DescribeConfigsHandler: RequestHandler {
     private func topicKeys(
         _ name: String,
         _ image: MetadataImage
-    ) throws(MetadataProblem) -> [Described] {
+    ) throws(MetadataError) -> [Described] {
         try MetadataController.checkName(name)
         guard let topic = image.topic(name) else {
             throw .init(.unknownTopicOrPartition, "topic '\(name)' does not exist")

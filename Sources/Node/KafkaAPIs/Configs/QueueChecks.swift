@@ -32,7 +32,7 @@ struct QueueChecks: Sendable {
         of group: String,
         by access: Access,
         in image: MetadataImage
-    ) async throws(MetadataProblem) -> [String] {
+    ) async throws(MetadataError) -> [String] {
         let changes = alterations.map { (key: $0.key, change: $0.change) }
         guard inspector.authorizer.enforcesAcls,
             let change = DeadLetterChange(changes, to: image.configs(of: .group(group)))

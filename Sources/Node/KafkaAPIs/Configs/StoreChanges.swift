@@ -17,7 +17,7 @@ struct StoreChanges {
         stores: (any DynamicStores)?,
         on nodeID: Int32,
         at level: FeatureLevel
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         switch resource {
         case .broker, .allBrokers: break
         case .topic, .group, .loggers, .clientMetrics: return nil
@@ -59,7 +59,7 @@ struct StoreChanges {
         self.values = values
     }
 
-    func apply(validateOnly: Bool) async throws(MetadataProblem) {
+    func apply(validateOnly: Bool) async throws(MetadataError) {
         do {
             try await stores.alter(values, validateOnly: validateOnly)
         } catch {

@@ -37,9 +37,9 @@ struct FindCoordinatorHandler: RequestHandler {
                 switch place(of: key, topic, addresses) {
                 case .success(let place):
                     (entry.nodeId, entry.host, entry.port) = (place.id, place.host, place.port)
-                case .failure(let problem):
-                    entry.errorCode = problem.code.rawValue
-                    entry.errorMessage = problem.message
+                case .failure(let failure):
+                    entry.errorCode = failure.code.rawValue
+                    entry.errorMessage = failure.message
                     (entry.nodeId, entry.port) = (-1, -1)
                 }
                 return entry
@@ -49,9 +49,9 @@ struct FindCoordinatorHandler: RequestHandler {
         switch place(of: request.key, topic, addresses) {
         case .success(let place):
             (response.nodeId, response.host, response.port) = (place.id, place.host, place.port)
-        case .failure(let problem):
-            response.errorCode = problem.code.rawValue
-            response.errorMessage = problem.message
+        case .failure(let failure):
+            response.errorCode = failure.code.rawValue
+            response.errorMessage = failure.message
             (response.nodeId, response.port) = (-1, -1)
         }
         return response
@@ -65,12 +65,12 @@ struct FindCoordinatorHandler: RequestHandler {
 
     private func place(
         of key: String,
-        _ topic: Result<InternalTopic, MetadataProblem>,
+        _ topic: Result<InternalTopic, MetadataError>,
         _ addresses: ClientAddresses
-    ) -> Result<Place, MetadataProblem> {
+    ) -> Result<Place, MetadataError> {
         let coordinator: Int32?
         switch topic {
-        case .failure(let problem): return .failure(problem)
+        case .failure(let failure): return .failure(failure)
         case .success(.transactionState):
             coordinator = verifier.coordinator(of: key)
         case .success: coordinator = groups.coordinator(of: key)
@@ -89,7 +89,7 @@ struct FindCoordinatorHandler: RequestHandler {
     private func topic(
         keyType: Int8,
         version: Int16
-    ) async -> Result<InternalTopic, MetadataProblem> {
+    ) async -> Result<InternalTopic, MetadataError> {
         let topic: InternalTopic
         switch KeyType(rawValue: keyType) {
         case .group: topic = .consumerOffsets

@@ -10,7 +10,7 @@ import RecordAPIs
 
 extension FeatureLevels {
     /// Why share groups cannot be used yet: an older node would skip their records.
-    func refusalOfShareGroups() async -> MetadataProblem? {
+    func refusalOfShareGroups() async -> MetadataError? {
         switch await status(of: .level3) {
         case .reached: nil
         case .unknown: .init(.coordinatorNotAvailable, "the metadata has no leader at the moment")

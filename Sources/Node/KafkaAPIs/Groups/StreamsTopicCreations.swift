@@ -75,7 +75,7 @@ final class StreamsTopicCreations: Sendable {
             )
             let (resource, action) = ("topic:\(topic.name)", "create for a streams group")
             do {
-                try await quota.spend(Int(topic.partitions)) { () async throws(MetadataProblem) in
+                try await quota.spend(Int(topic.partitions)) { () async throws(MetadataError) in
                     _ = try await creator.create(new, for: context.identity)
                 }
                 context.access.audit(.init(resource, action, code: 0))

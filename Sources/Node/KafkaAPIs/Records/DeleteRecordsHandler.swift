@@ -18,10 +18,10 @@ struct DeleteRecordsHandler: RequestHandler {
     ) async -> DeleteRecordsResponse? {
         var response = DeleteRecordsResponse()
         let image = cache.image
-        var acts: [String: Result<Int64, MetadataProblem>] = [:]
+        var acts: [String: Result<Int64, MetadataError>] = [:]
         for topic in request.topics {
-            var answer = DeleteRecordsResponse.DeleteRecordsTopicResult()
-            answer.name = topic.name
+            var reply = DeleteRecordsResponse.DeleteRecordsTopicResult()
+            reply.name = topic.name
             for asked in topic.partitions {
                 let done = await delete(
                     asked,
@@ -33,9 +33,9 @@ struct DeleteRecordsHandler: RequestHandler {
                 entry.partitionIndex = asked.partitionIndex
                 entry.lowWatermark = done.lowWatermark
                 entry.errorCode = done.error.rawValue
-                answer.partitions.append(entry)
+                reply.partitions.append(entry)
             }
-            response.topics.append(answer)
+            response.topics.append(reply)
         }
         return response
     }
@@ -44,7 +44,7 @@ struct DeleteRecordsHandler: RequestHandler {
     private func delete(
         _ asked: DeleteRecordsRequest.DeleteRecordsPartition,
         in topic: MetadataImage.Topic?,
-        act known: inout Result<Int64, MetadataProblem>?,
+        act known: inout Result<Int64, MetadataError>?,
         _ context: RequestContext
     ) async -> (lowWatermark: Int64, error: ErrorCode) {
         guard let topic else { return (-1, .unknownTopicOrPartition) }
@@ -60,17 +60,17 @@ struct DeleteRecordsHandler: RequestHandler {
         case .nothing(let start): return (start, .none)
         case .due(let offsets): end = offsets.upperBound
         }
-        let act: Result<Int64, MetadataProblem>
+        let act: Result<Int64, MetadataError>
         if let known { act = known } else { act = await self.act(for: topic, on: shard, context) }
         known = act
         switch act {
         case .success(let act):
             return await shard.deleteRecords(of: id, group: group, before: end, act: act)
-        case .failure(let problem):
+        case .failure(let failure):
             let isRefusal = [.unknownTopicOrPartition, .topicAuthorizationFailed].contains(
-                problem.code
+                failure.code
             )
-            return (-1, isRefusal ? problem.code : .requestTimedOut)
+            return (-1, isRefusal ? failure.code : .requestTimedOut)
         }
     }
 
@@ -78,7 +78,7 @@ struct DeleteRecordsHandler: RequestHandler {
         for topic: MetadataImage.Topic,
         on shard: PartitionShard,
         _ context: RequestContext
-    ) async -> Result<Int64, MetadataProblem> {
+    ) async -> Result<Int64, MetadataError> {
         do {
             let acts = shard.environment.deletionActs
             return .success(

@@ -41,8 +41,8 @@ struct ListOffsetsHandler: RequestHandler {
         }
         var lookups: [Lookup] = []
         for topic in request.topics {
-            var answer = ListOffsetsResponse.ListOffsetsTopicResponse()
-            answer.name = topic.name
+            var reply = ListOffsetsResponse.ListOffsetsTopicResponse()
+            reply.name = topic.name
             let known = image.topic(topic.name)
             for partition in topic.partitions {
                 let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
@@ -53,12 +53,12 @@ struct ListOffsetsHandler: RequestHandler {
                 if count > 1 {
                     entry.take(OffsetLookup(error: .invalidRequest), version: context.apiVersion)
                 } else {
-                    let place = (response.topics.count, answer.partitions.count)
+                    let place = (response.topics.count, reply.partitions.count)
                     lookups.append(Lookup(topic: known, asked: partition, place: place))
                 }
-                answer.partitions.append(entry)
+                reply.partitions.append(entry)
             }
-            response.topics.append(answer)
+            response.topics.append(reply)
         }
         await perform(lookups, of: request, context, into: &response)
         return response
@@ -160,10 +160,10 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
     ) async -> OffsetForLeaderEpochResponse? {
         var response = OffsetForLeaderEpochResponse()
         response.topics = request.topics.map { topic in
-            var answer = OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult()
-            answer.topic = topic.topic
-            answer.partitions = topic.partitions.map { _ in Entry() }
-            return answer
+            var reply = OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult()
+            reply.topic = topic.topic
+            reply.partitions = topic.partitions.map { _ in Entry() }
+            return reply
         }
         // Each leader asks the others whether it still leads: many at the same time.
         await withTaskGroup(of: (topic: Int, place: Int, entry: Entry).self) { group in

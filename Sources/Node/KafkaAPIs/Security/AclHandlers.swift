@@ -25,7 +25,7 @@ struct DescribeAclsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> DescribeAclsResponse? {
         var response = DescribeAclsResponse()
-        do throws(MetadataProblem) {
+        do throws(MetadataError) {
             if let disabled = store.aclRefusal { throw disabled }
             let filter = try AclFilter(
                 resourceType: request.resourceTypeFilter,
@@ -107,7 +107,7 @@ struct CreateAclsHandler: RequestHandler {
     }
 
     private static func change(_ creation: CreateAclsRequest.AclCreation) -> SecurityStore.Change {
-        SecurityStore.Change { () throws(MetadataProblem) in
+        SecurityStore.Change { () throws(MetadataError) in
             let binding = try AclBinding(
                 resourceType: creation.resourceType,
                 resourceName: creation.resourceName,
@@ -119,7 +119,7 @@ struct CreateAclsHandler: RequestHandler {
             )
             // Kafka 4.4 can match ranges of addresses (KIP-1276). Here such a denial would not hold.
             guard binding.permission == .allow || !binding.host.contains("/") else {
-                throw MetadataProblem(
+                throw MetadataError(
                     .invalidRequest,
                     "a range of addresses matches no client; deny each address, or allow only"
                         + " the others"
@@ -137,7 +137,7 @@ struct CreateAclsHandler: RequestHandler {
 struct DeleteAclsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...3
 
-    private typealias Matches = Result<[AclBinding], MetadataProblem>
+    private typealias Matches = Result<[AclBinding], MetadataError>
 
     let store: SecurityStore
 
@@ -147,7 +147,7 @@ struct DeleteAclsHandler: RequestHandler {
     ) async -> DeleteAclsResponse? {
         let count = request.filters.count
         var response = DeleteAclsResponse()
-        do throws(MetadataProblem) {
+        do throws(MetadataError) {
             if let refusal = store.aclRefusal ?? MetadataChanges.excess(count, of: "filters") {
                 throw refusal
             }
@@ -174,10 +174,10 @@ struct DeleteAclsHandler: RequestHandler {
     private static func match(
         _ filters: [DeleteAclsRequest.DeleteAclsFilter],
         in acls: [AclBinding]
-    ) -> Result<[Matches], MetadataProblem> {
+    ) -> Result<[Matches], MetadataError> {
         var (all, total): ([Matches], Int) = ([], 0)
         for asked in filters {
-            let matches = Matches { () throws(MetadataProblem) in
+            let matches = Matches { () throws(MetadataError) in
                 let filter = try AclFilter(
                     resourceType: asked.resourceTypeFilter,
                     resourceName: asked.resourceNameFilter,
@@ -205,7 +205,7 @@ struct DeleteAclsHandler: RequestHandler {
     }
 
     private static func result(
-        _ outcome: MetadataAnswer.Outcome,
+        _ outcome: MetadataResult.Outcome,
         removed: [AclBinding]
     ) -> DeleteAclsResponse.DeleteAclsFilterResult {
         var result = DeleteAclsResponse.DeleteAclsFilterResult()
@@ -228,7 +228,7 @@ struct DeleteAclsHandler: RequestHandler {
 
 extension SecurityStore {
     /// As in Kafka, a node that does not enforce ACLs does not serve their APIs.
-    fileprivate var aclRefusal: MetadataProblem? {
+    fileprivate var aclRefusal: MetadataError? {
         guard !metadata.authorizer.enforcesAcls else { return nil }
         return .init(.securityDisabled, "this node has no access control; set authorization.enable")
     }

@@ -71,8 +71,8 @@ struct AlterClientQuotasHandler: RequestHandler {
         _ context: RequestContext
     ) async -> AlterClientQuotasResponse? {
         let entries = request.entries
-        let outcomes: [MetadataAnswer.Outcome]
-        do throws(MetadataProblem) {
+        let outcomes: [MetadataResult.Outcome]
+        do throws(MetadataError) {
             outcomes = try await alter(request, context)
         } catch {
             outcomes = MetadataChanges.refusal(error, count: entries.count)
@@ -94,7 +94,7 @@ struct AlterClientQuotasHandler: RequestHandler {
     private func alter(
         _ request: AlterClientQuotasRequest,
         _ context: RequestContext
-    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+    ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         let entries = request.entries
         if let excess = MetadataChanges.excess(entries.count, of: "entities") { throw excess }
         // The level decides which removals have nothing to remove, so it must not be stale.
@@ -121,7 +121,7 @@ struct AlterClientQuotasHandler: RequestHandler {
         isRepeated: Bool,
         at level: FeatureLevel
     ) -> SecurityStore.Change {
-        SecurityStore.Change { () throws(MetadataProblem) in
+        SecurityStore.Change { () throws(MetadataError) in
             guard !isRepeated else { throw .init(.invalidRequest, "the entity is named twice") }
             guard entry.ops.map(\.key).repeated.isEmpty else {
                 throw .init(.invalidRequest, "a quota of the entity is named twice")

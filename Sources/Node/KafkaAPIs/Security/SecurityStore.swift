@@ -8,7 +8,7 @@ import Security
 /// How handlers read and change the replicated users, ACLs and quotas.
 struct SecurityStore {
     /// The records of one item of a request, or why it is invalid.
-    typealias Change = Result<[SecurityRecord], MetadataProblem>
+    typealias Change = Result<[SecurityRecord], MetadataError>
 
     /// Half of what a call between nodes can carry.
     static let maxCommandBytes = 4 << 20
@@ -25,9 +25,9 @@ struct SecurityStore {
         _ changes: [Change],
         validateOnly: Bool = false,
         for client: ClientIdentity
-    ) async -> [MetadataAnswer.Outcome] {
+    ) async -> [MetadataResult.Outcome] {
         let valid = changes.compactMap { try? $0.get() }
-        var decided: ArraySlice<MetadataAnswer.Outcome>
+        var decided: ArraySlice<MetadataResult.Outcome>
         do {
             decided = try await write(valid, validateOnly: validateOnly, for: client)[...]
         } catch {
@@ -50,8 +50,8 @@ struct SecurityStore {
     }
 
     /// An image with every acknowledged change; like a write, it outlasts a leader election.
-    func currentImage() async throws(MetadataProblem) -> MetadataImage {
-        let deadline = clock.monotonicNanoseconds + MetadataService.patience
+    func currentImage() async throws(MetadataError) -> MetadataImage {
+        let deadline = clock.monotonicNanoseconds + MetadataService.timeout
         while true {
             do {
                 return try await metadata.linearizableImage()
@@ -68,7 +68,7 @@ struct SecurityStore {
         _ changes: [[SecurityRecord]],
         validateOnly: Bool,
         for client: ClientIdentity
-    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+    ) async throws(MetadataError) -> [MetadataResult.Outcome] {
         guard !changes.isEmpty else { return [] }
         // A leader of release 0.1.0 could not read the command.
         if cache.image.featureLevel < .level2,
@@ -85,9 +85,9 @@ struct SecurityStore {
                 "the changes take more than \(Self.maxCommandBytes) bytes; split the request"
             )
         }
-        let answer = try await metadata.write(command, for: client)
-        guard case .outcomes(let outcomes) = answer, outcomes.count == changes.count else {
-            throw answer.problem
+        let response = try await metadata.write(command, for: client)
+        guard case .outcomes(let outcomes) = response, outcomes.count == changes.count else {
+            throw response.failure
         }
         return outcomes
     }

@@ -46,7 +46,7 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
     private func keys(
         unless known: ByteSlice,
         _ context: RequestContext
-    ) async throws(MetadataProblem) -> UserKeys.Response {
+    ) async throws(MetadataError) -> UserKeys.Response {
         guard context.access.allows(.alter, on: .cluster) else {
             return .withheld("the link's login needs Alter on the source's cluster")
         }
@@ -84,7 +84,7 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
         in users: UserTable
     ) -> DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult {
         let credentials = isRepeated ? [] : users.credentials(of: name)
-        var outcome = MetadataAnswer.Outcome.done
+        var outcome = MetadataResult.Outcome.done
         if isRepeated {
             outcome = .init(.duplicateResource, "the user is named twice")
         } else if credentials.isEmpty {
@@ -141,7 +141,7 @@ struct AlterUserScramCredentialsHandler: RequestHandler {
     /// One per distinct name.
     private static func changes(_ request: Request, names: [String]) -> [SecurityStore.Change] {
         let repeated = names.repeated
-        let twice = MetadataProblem(
+        let twice = MetadataError(
             .duplicateResource,
             "the user is named twice; change one mechanism per request"
         )
@@ -177,7 +177,7 @@ struct AlterUserScramCredentialsHandler: RequestHandler {
         }
     }
 
-    private static func mechanism(_ code: Int8) -> Result<ScramMechanism, MetadataProblem> {
+    private static func mechanism(_ code: Int8) -> Result<ScramMechanism, MetadataError> {
         guard let mechanism = ScramMechanism(rawValue: code) else {
             return .failure(
                 .init(

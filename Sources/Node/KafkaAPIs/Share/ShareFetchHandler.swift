@@ -20,14 +20,14 @@ struct ShareFetchHandler: CallbackHandler {
     func begin(
         _ request: ShareFetchRequest,
         _ context: RequestContext,
-        _ answer: Answer<ShareFetchRequest>
+        _ reply: HandlerResponse<ShareFetchRequest>
     ) {
         // As in Kafka, such a request only acknowledges; a renewal is one.
         let wantsRecords = request.maxBytes != 0 && request.maxRecords != 0
         var request = request
         let isIncremental = request.shareSessionEpoch != ShareSessions.openingEpoch
         let isWithinQuota =
-            answer.pending.usage?.limit(maxBytes: &request.maxBytes, isIncremental: isIncremental)
+            reply.pending.usage?.limit(maxBytes: &request.maxBytes, isIncremental: isIncremental)
             ?? true
         let acquires = wantsRecords && isWithinQuota
         Task.immediate(executorPreference: context.client.loop) { [request] in
@@ -45,9 +45,9 @@ struct ShareFetchHandler: CallbackHandler {
                 }
             }
             for topic in response.responses {
-                for partition in topic.partitions { answer.pending.add(fetched: partition.records) }
+                for partition in topic.partitions { reply.pending.add(fetched: partition.records) }
             }
-            answer.give(response)
+            reply.give(response)
         }
     }
 

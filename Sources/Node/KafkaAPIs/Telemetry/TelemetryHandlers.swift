@@ -73,7 +73,7 @@ struct NullablePushRequest: KafkaRequest {
         _ = try reader.readTaggedFields()
     }
 
-    func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+    func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingError) {
         var request = PushTelemetryRequest()
         (request.clientInstanceId, request.subscriptionId) = (push.instance, push.subscriptionID)
         (request.terminating, request.compressionType) = (push.isTerminating, push.compression)

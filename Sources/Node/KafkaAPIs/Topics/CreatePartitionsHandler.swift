@@ -39,15 +39,15 @@ struct CreatePartitionsHandler: RequestHandler {
         _ request: CreatePartitionsRequest,
         _ quota: inout MutationQuota,
         for client: ClientIdentity
-    ) async -> ([CreatePartitionsRequest.CreatePartitionsTopic], [MetadataAnswer.Outcome]) {
+    ) async -> ([CreatePartitionsRequest.CreatePartitionsTopic], [MetadataResult.Outcome]) {
         let topics = request.topics.distinct(by: \.name)
         if let excess = excess(of: topics) {
             return (topics, MetadataChanges.refusal(excess, count: topics.count))
         }
         let repeated = request.topics.map(\.name).repeated
-        var outcomes: [MetadataAnswer.Outcome] = []
+        var outcomes: [MetadataResult.Outcome] = []
         for topic in topics {
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 guard !repeated.contains(topic.name) else {
                     throw .init(.invalidRequest, "the topic is named twice")
                 }
@@ -55,7 +55,7 @@ struct CreatePartitionsHandler: RequestHandler {
                 let present = cache.image.topic(topic.name)?.partitions.count ?? 0
                 let count =
                     request.validateOnly ? 0 : min(Int(topic.count), maxPartitions) - present
-                try await quota.spend(count) { () async throws(MetadataProblem) in
+                try await quota.spend(count) { () async throws(MetadataError) in
                     try await add(topic, validateOnly: request.validateOnly, for: client)
                 }
                 outcomes.append(.done)
@@ -68,7 +68,7 @@ struct CreatePartitionsHandler: RequestHandler {
 
     private func excess(
         of topics: [CreatePartitionsRequest.CreatePartitionsTopic]
-    ) -> MetadataProblem? {
+    ) -> MetadataError? {
         let image = cache.image
         let added = topics.map { Int($0.count) - (image.topic($0.name)?.partitions.count ?? 0) }
         return MetadataChanges.excess(topics.count, of: "topics")
@@ -79,7 +79,7 @@ struct CreatePartitionsHandler: RequestHandler {
         _ topic: CreatePartitionsRequest.CreatePartitionsTopic,
         validateOnly: Bool,
         for client: ClientIdentity
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         let assignments = topic.assignments.map { $0.map(\.brokerIds) }
         let growth = MetadataCommand.PartitionGrowth(
             topic: topic.name,

@@ -21,20 +21,20 @@ struct CreateTopicsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> CreateTopicsResponse? {
         let topics = request.topics.distinct(by: \.name)
-        var outcomes: [MetadataAnswer.TopicOutcome] = []
+        var outcomes: [MetadataResult.TopicOutcome] = []
         var quota = MutationQuota(quotas, for: context, strictVersion: 6)
         if let excess = excess(of: topics) {
             outcomes = MetadataChanges.refusal(excess, count: topics.count).map { .init($0) }
         } else {
             let repeated = request.topics.map(\.name).repeated
             for topic in topics {
-                do throws(MetadataProblem) {
+                do throws(MetadataError) {
                     guard !repeated.contains(topic.name) else {
                         throw .init(.invalidRequest, "the topic is named twice")
                     }
                     let isNew = !request.validateOnly && cache.image.topic(topic.name) == nil
                     let count = isNew ? min(partitionCount(of: topic), settings.maxPartitions) : 0
-                    let made = try await quota.spend(count) { () async throws(MetadataProblem) in
+                    let made = try await quota.spend(count) { () async throws(MetadataError) in
                         try await create(
                             topic,
                             validateOnly: request.validateOnly,
@@ -71,7 +71,7 @@ struct CreateTopicsHandler: RequestHandler {
         return Int(topic.numPartitions == -1 ? settings.defaultPartitions : topic.numPartitions)
     }
 
-    private func excess(of topics: [CreateTopicsRequest.CreatableTopic]) -> MetadataProblem? {
+    private func excess(of topics: [CreateTopicsRequest.CreatableTopic]) -> MetadataError? {
         let counts = topics.map(partitionCount)
         return MetadataChanges.excess(topics.count, of: "topics")
             ?? MetadataChanges.excess(partitions: counts, limit: settings.maxPartitions)
@@ -81,7 +81,7 @@ struct CreateTopicsHandler: RequestHandler {
         _ asked: CreateTopicsRequest.CreatableTopic,
         validateOnly: Bool,
         for client: ClientIdentity
-    ) async throws(MetadataProblem) -> MetadataAnswer.TopicOutcome {
+    ) async throws(MetadataError) -> MetadataResult.TopicOutcome {
         let assignments = asked.assignments.sorted { $0.partitionIndex < $1.partitionIndex }
         guard assignments.enumerated().allSatisfy({ Int32($0.offset) == $0.element.partitionIndex })
         else {

@@ -29,7 +29,7 @@ struct DeleteTopicsHandler: RequestHandler {
             return image.topic(name)
         }
 
-        var unknown: MetadataProblem {
+        var unknown: MetadataError {
             .init(
                 name == nil ? .unknownTopicId : .unknownTopicOrPartition,
                 "there is no such topic"
@@ -69,8 +69,8 @@ struct DeleteTopicsHandler: RequestHandler {
                 response.responses.append(refused)
                 continue
             }
-            var outcome = MetadataAnswer.Outcome.done
-            do throws(MetadataProblem) {
+            var outcome = MetadataResult.Outcome.done
+            do throws(MetadataError) {
                 guard asked.isValid else {
                     throw .init(.invalidRequest, "give either the topic's name or its id")
                 }
@@ -79,7 +79,7 @@ struct DeleteTopicsHandler: RequestHandler {
                 }
                 guard let topic else { throw lookupError ?? asked.unknown }
                 try checkMayDelete(topic)
-                try await quota.spend(topic.partitions.count) { () async throws(MetadataProblem) in
+                try await quota.spend(topic.partitions.count) { () async throws(MetadataError) in
                     try await metadata.write(
                         MetadataCommand(.deleteTopics([topic.id])),
                         for: context.identity
@@ -102,7 +102,7 @@ struct DeleteTopicsHandler: RequestHandler {
     }
 
     /// By this node's settings; the metadata's leader checks the cluster's policy.
-    private func checkMayDelete(_ topic: MetadataImage.Topic) throws(MetadataProblem) {
+    private func checkMayDelete(_ topic: MetadataImage.Topic) throws(MetadataError) {
         guard protection.allowsTopicDeletion else { throw .topicDeletionDisabled }
         // A mirror that has failed is deleted, so that it is copied anew.
         if topic.holdsSchemas, metadata.image.links.mirror(of: topic.id)?.isReadOnly != true {
@@ -145,7 +145,7 @@ struct DeleteTopicsHandler: RequestHandler {
     /// The image to look topics up in, and why it may lack one that exists.
     ///
     /// A topic that was just created through another node may not be in this node's image yet.
-    private func imageToLook(for topics: [Asked]) async -> (MetadataImage, MetadataProblem?) {
+    private func imageToLook(for topics: [Asked]) async -> (MetadataImage, MetadataError?) {
         let image = cache.image
         guard topics.contains(where: { $0.isValid && $0.topic(in: image) == nil }) else {
             return (image, nil)
@@ -160,7 +160,7 @@ struct DeleteTopicsHandler: RequestHandler {
     private static func result(
         _ name: String?,
         _ id: KafkaUUID,
-        _ outcome: MetadataAnswer.Outcome
+        _ outcome: MetadataResult.Outcome
     ) -> DeleteTopicsResponse.DeletableTopicResult {
         var result = DeleteTopicsResponse.DeletableTopicResult()
         result.name = name

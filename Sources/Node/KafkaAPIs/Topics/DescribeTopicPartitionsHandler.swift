@@ -105,11 +105,11 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
         _ page: Range<Int>,
         at addresses: ClientAddresses
     ) -> Topic {
-        var answer = Topic()
-        answer.name = topic.name
-        answer.topicId = topic.id
-        answer.isInternal = topic.isInternal
-        answer.partitions = topic.partitions[page].map { partition in
+        var response = Topic()
+        response.name = topic.name
+        response.topicId = topic.id
+        response.isInternal = topic.isInternal
+        response.partitions = topic.partitions[page].map { partition in
             let described = PartitionDescription(partition, at: addresses, in: cache)
             var entry = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition()
             entry.partitionIndex = partition.index
@@ -123,6 +123,6 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
             entry.lastKnownElr = []
             return entry
         }
-        return answer
+        return response
     }
 }

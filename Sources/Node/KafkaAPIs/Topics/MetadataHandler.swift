@@ -172,7 +172,7 @@ struct MetadataHandler: RequestHandler {
             attempts += 1
             do {
                 try await quota.spend(creator.defaultPartitions) {
-                    () async throws(MetadataProblem) in
+                    () async throws(MetadataError) in
                     try await creator.createOnDemand(name, for: context.identity)
                 }
                 access.audit(.init("topic:\(name)", "create on first use", code: 0))
@@ -231,11 +231,11 @@ struct MetadataHandler: RequestHandler {
         at addresses: ClientAddresses,
         _ version: Int16
     ) -> Topic {
-        var answer = Topic()
-        answer.name = topic.name
-        answer.topicId = topic.id
-        answer.isInternal = topic.isInternal
-        answer.partitions = topic.partitions.map { partition in
+        var response = Topic()
+        response.name = topic.name
+        response.topicId = topic.id
+        response.isInternal = topic.isInternal
+        response.partitions = topic.partitions.map { partition in
             let described = PartitionDescription(partition, at: addresses, in: cache)
             var entry = MetadataResponse.MetadataResponsePartition()
             entry.partitionIndex = partition.index
@@ -256,6 +256,6 @@ struct MetadataHandler: RequestHandler {
             }
             return entry
         }
-        return answer
+        return response
     }
 }

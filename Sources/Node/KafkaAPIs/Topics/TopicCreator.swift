@@ -23,7 +23,7 @@ package final class TopicCreator: Sendable {
     package func createOnDemand(
         _ name: String,
         for client: ClientIdentity? = nil
-    ) async throws(MetadataProblem) {
+    ) async throws(MetadataError) {
         var topic = MetadataController.NewTopic(name: name)
         if let partitions = coordinatorPartitions(of: name) {
             topic.partitions = partitions
@@ -61,7 +61,7 @@ package final class TopicCreator: Sendable {
         _ topic: MetadataController.NewTopic,
         validateOnly: Bool = false,
         for client: ClientIdentity?
-    ) async throws(MetadataProblem) -> MetadataAnswer.TopicOutcome {
+    ) async throws(MetadataError) -> MetadataResult.TopicOutcome {
         await metadata.waitForFellowNodes()
         let asked = MetadataCommand.TopicCreation(
             id: await metadata.newTopicID(),
@@ -71,12 +71,12 @@ package final class TopicCreator: Sendable {
             assignments: topic.assignments,
             configs: topic.configs.map { .init($0.key, $0.value) }
         )
-        let answer = try await metadata.write(
+        let response = try await metadata.write(
             MetadataCommand(.createTopics([asked], validateOnly: validateOnly)),
             for: client
         )
-        guard case .topics(let made) = answer, made.count == 1 else { throw answer.problem }
-        guard made[0].outcome.code == .none else { throw MetadataProblem(made[0].outcome) }
+        guard case .topics(let made) = response, made.count == 1 else { throw response.failure }
+        guard made[0].outcome.code == .none else { throw MetadataError(made[0].outcome) }
         if !validateOnly, let topic = cache.image.topic(topic.name) {
             await cache.waitForLeaders(of: topic)
         }

@@ -152,7 +152,7 @@ final class LoginChannel {
         let version: Int16 = frame.loadBigEndian(at: 2)
         guard versions.contains(version) else {
             throw .refused(
-                "\(RequestProblem.unsupportedVersion(served: versions))",
+                "\(RequestError.unsupportedVersion(served: versions))",
                 origin(of: frame)
             )
         }

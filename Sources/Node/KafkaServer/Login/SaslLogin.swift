@@ -79,12 +79,12 @@ struct SaslLogin {
     // MARK: Before the handshake
 
     private func readUpToHandshake() async throws(LoginError) -> ByteSlice {
-        for answered in 0...Self.maxApiVersionsRequests {
+        for responded in 0...Self.maxApiVersionsRequests {
             let frame = try await channel.readRequest(limit: smallFrameLimit)
             switch APIKey(rawValue: frame.loadBigEndian(at: 0)) {
             case .saslHandshake: return frame
             case .apiVersions:
-                if answered < Self.maxApiVersionsRequests { try await answerApiVersions(frame) }
+                if responded < Self.maxApiVersionsRequests { try await respondToApiVersions(frame) }
             default:
                 let listener = client.listener
                 throw .refused(
@@ -105,7 +105,7 @@ struct SaslLogin {
         func ended(_: PendingResponse) { signal.fire() }
     }
 
-    private func answerApiVersions(_ frame: ByteSlice) async throws(LoginError) {
+    private func respondToApiVersions(_ frame: ByteSlice) async throws(LoginError) {
         let owner = AwaitedResponse()
         let pending = PendingResponse(
             requestBytes: frame.count,

@@ -128,8 +128,8 @@ package final class ClientConnection: RequestOrigin {
     }
 
     /// Logs why the connection is closed, rate-limited over all connections.
-    func reportBadInput(_ problem: String, in request: RequestSummary? = nil) {
-        report("closing a connection: \(problem)", in: request)
+    func reportBadInput(_ failure: String, in request: RequestSummary? = nil) {
+        report("closing a connection: \(failure)", in: request)
     }
 
     /// Logs a warning that names the client, rate-limited over all connections.

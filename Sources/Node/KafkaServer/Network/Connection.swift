@@ -104,12 +104,12 @@ actor Connection: LoopActor, ResponseOwner {
                 }
                 var isAdmitted = true
                 if router.mustPassGate(api) { isAdmitted = await router.admit(frame, from: client) }
-                while mustWaitToDecode(frame, api) { await router.budget.waitForRoom() }
+                while mustWaitToDecode(frame, api) { await router.budget.waitForCapacity() }
                 guard !isEnding, start(frame, api, isAdmitted: isAdmitted, usage: usage) else {
                     break
                 }
                 if let throttle, throttle.isThrottled { try await throttle.wait { !isEnding } }
-                if !hasRoom || router.budget.isExhausted { await waitForRoom() }
+                if !hasCapacity || router.budget.isExhausted { await waitForCapacity() }
                 if burst.poll != loop.pollCount { burst = (loop.pollCount, 0) }
                 burst.requests += 1
                 // However fast requests come, the others on the loop and its timers have their turn.
@@ -286,14 +286,15 @@ actor Connection: LoopActor, ResponseOwner {
         return made
     }
 
-    private var hasRoom: Bool {
+    private var hasCapacity: Bool {
         slots.count - firstSlot < limits.maxInFlightRequests
             && inFlightBytes < limits.maxInFlightBytes && output.bytes < limits.maxOutputBytes
             && (output.bytes < Self.smallOutputBytes || !router.budget.responses.isShort)
     }
 
     private func mayStart(_ api: Int16) -> Bool {
-        (firstSlot == slots.count || api == activeAPI && RequestRouter.isPipelined(api)) && hasRoom
+        (firstSlot == slots.count || api == activeAPI && RequestRouter.isPipelined(api))
+            && hasCapacity
     }
 
     /// Many connections may have completed a request at once, and decoding multiplies each.
@@ -314,9 +315,9 @@ actor Connection: LoopActor, ResponseOwner {
     }
 
     /// Reads no further while too much is in progress or unsent, or the node is short of memory.
-    private func waitForRoom() async {
-        await pauseReader(while: !hasRoom)
-        await router.budget.waitForRoom()
+    private func waitForCapacity() async {
+        await pauseReader(while: !hasCapacity)
+        await router.budget.waitForCapacity()
     }
 
     private func pauseReader(
@@ -330,7 +331,7 @@ actor Connection: LoopActor, ResponseOwner {
 
     private func resumeReader() {
         guard let waiting = waitingReader else { return }
-        guard isEnding || (waiting.api.map { mayStart($0) } ?? hasRoom) else { return }
+        guard isEnding || (waiting.api.map { mayStart($0) } ?? hasCapacity) else { return }
         waitingReader = nil
         waiting.continuation.resume()
     }
@@ -406,13 +407,13 @@ actor Connection: LoopActor, ResponseOwner {
         output.wrote(written)
     }
 
-    private var hasAnsweredAll: Bool { isEnding && firstSlot == slots.count }
+    private var hasSentAllResponses: Bool { isEnding && firstSlot == slots.count }
 
     private func writeResponses() async {
         while true {
             if output.isEmpty {
-                if hasAnsweredAll { return }
-                await suspend(unless: !output.isEmpty || hasAnsweredAll) { waitingWriter = $0 }
+                if hasSentAllResponses { return }
+                await suspend(unless: !output.isEmpty || hasSentAllResponses) { waitingWriter = $0 }
                 continue
             }
             do {

@@ -31,7 +31,7 @@ final class FrameReader {
     func next(from socket: Socket) async throws -> ByteSlice? {
         while end - start < 4 {
             guard try await fill(from: socket) else {
-                guard start == end else { throw FrameProblem.cutShort }
+                guard start == end else { throw FrameLengthError.cutShort }
                 return nil
             }
         }
@@ -42,7 +42,7 @@ final class FrameReader {
             return try await large(length, from: socket)
         }
         while end - start < 4 + length {
-            guard try await fill(from: socket) else { throw FrameProblem.cutShort }
+            guard try await fill(from: socket) else { throw FrameLengthError.cutShort }
         }
         defer { consume(4 + length) }
         return buffer.slice(start + 4..<start + 4 + length).copied()
@@ -77,7 +77,9 @@ final class FrameReader {
         var arrived = filled
         while filled < length {
             hurry?.isHeldBack = true
-            if let budget = accounting?.budget, budget.isExhausted { await budget.waitForRoom() }
+            if let budget = accounting?.budget, budget.isExhausted {
+                await budget.waitForCapacity()
+            }
             let share = await pool?.received(arrived, of: arrival) ?? length
             hurry?.isHeldBack = false
             if filled == frame.capacity {
@@ -85,17 +87,17 @@ final class FrameReader {
                 larger.start.copyMemory(from: frame.start, byteCount: filled)
                 frame = larger
             }
-            let room = UnsafeMutableRawBufferPointer(
+            let freeSpace = UnsafeMutableRawBufferPointer(
                 start: frame.start + filled,
                 count: min(share, frame.capacity - filled)
             )
             do {
-                arrived = try await socket.read(into: room)
+                arrived = try await socket.read(into: freeSpace)
             } catch {
                 if hurry?.isOver == true { throw SlowRequest() }
                 throw error
             }
-            guard arrived > 0 else { throw FrameProblem.cutShort }
+            guard arrived > 0 else { throw FrameLengthError.cutShort }
             filled += arrived
         }
         return frame.slice(0..<length)
@@ -110,11 +112,11 @@ final class FrameReader {
             end -= start
             start = 0
         }
-        let room = UnsafeMutableRawBufferPointer(
+        let freeSpace = UnsafeMutableRawBufferPointer(
             start: buffer.start + end,
             count: buffer.capacity - end
         )
-        let n = try await socket.read(into: room)
+        let n = try await socket.read(into: freeSpace)
         end += n
         return n > 0
     }

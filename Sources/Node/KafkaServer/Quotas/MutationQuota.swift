@@ -39,8 +39,8 @@ package struct MutationQuota {
     /// Runs a change of so many partitions; one that certainly failed costs nothing.
     package mutating func spend<T>(
         _ partitions: Int,
-        on change: () async throws(MetadataProblem) -> T
-    ) async throws(MetadataProblem) -> T {
+        on change: () async throws(MetadataError) -> T
+    ) async throws(MetadataError) -> T {
         guard partitions > 0, let meter = try await charge(Double(partitions)) else {
             return try await change()
         }
@@ -68,7 +68,7 @@ package struct MutationQuota {
     }
 
     /// `nil` if the client has no such quota.
-    private mutating func charge(_ amount: Double) async throws(MetadataProblem) -> QuotaMeter? {
+    private mutating func charge(_ amount: Double) async throws(MetadataError) -> QuotaMeter? {
         let (user, clientID) = (context.identity.principal.name, context.clientID)
         let message = "the client is over its controller_mutation_rate; try again later"
         while quotas.isActive,

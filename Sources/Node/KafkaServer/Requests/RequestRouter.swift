@@ -102,7 +102,7 @@ package final class RequestRouter: Sendable {
                 clientID: header?.clientId ?? ""
             )
             pending.origin = origin
-            guard let handler else { throw RequestProblem.unknownAPI(key) }
+            guard let handler else { throw RequestError.unknownAPI(key) }
             return pending.end(try refuse(origin, correlationID, &reader, handler, from: client))
         }
         let header = try RequestHeader(
@@ -126,7 +126,7 @@ package final class RequestRouter: Sendable {
         pending.origin = RequestSummary(apiKey: key, version: version, clientID: context.clientID)
         pending.latency = latencies[Int(key)]
         guard frame.count <= limits.maxRequestBytes || handler.api == .produce else {
-            throw RequestProblem.tooLarge(frame.count, limit: limits.maxRequestBytes)
+            throw RequestError.tooLarge(frame.count, limit: limits.maxRequestBytes)
         }
         do throws(MalformedBytes) {
             // Bytes after the body are passed over, as Kafka does: librdkafka asks for all topics
@@ -136,7 +136,7 @@ package final class RequestRouter: Sendable {
             guard case .invalidLength(let count) = error, count > reader.elementsLeft,
                 count <= reader.remaining
             else { throw error }
-            throw RequestProblem.tooManyElements(limit: limits.maxElements)
+            throw RequestError.tooManyElements(limit: limits.maxElements)
         }
         pending.elements = limits.maxElements - reader.elementsLeft
     }
@@ -162,12 +162,12 @@ package final class RequestRouter: Sendable {
                 correlationID: correlationID
             )
         }
-        let problem = RequestProblem.unsupportedVersion(served: handler.versions)
-        guard let retired = RetiredVersion(of: handler.api, request.version) else { throw problem }
+        let failure = RequestError.unsupportedVersion(served: handler.versions)
+        guard let retired = RetiredVersion(of: handler.api, request.version) else { throw failure }
         let limit = budget.messages.maxResponseBytes
         var writer = ResponseFrame.begin(correlationID: correlationID, limit: limit)
-        guard (try? retired.refuse(&body, into: &writer)) == true else { throw problem }
-        client.report("refusing a request: \(problem)", in: request)
+        guard (try? retired.refuse(&body, into: &writer)) == true else { throw failure }
+        client.report("refusing a request: \(failure)", in: request)
         return ResponseFrame.finish(writer, limit: limit)
     }
 
@@ -209,7 +209,7 @@ package final class RequestRouter: Sendable {
 }
 
 /// Why a request could not be routed.
-enum RequestProblem: Error, CustomStringConvertible {
+enum RequestError: Error, CustomStringConvertible {
     case unknownAPI(Int16)
     case unsupportedVersion(served: ClosedRange<Int16>)
     case tooLarge(Int, limit: Int)

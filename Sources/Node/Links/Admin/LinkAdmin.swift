@@ -61,7 +61,7 @@ struct LinkAdmin {
         }
     }
 
-    private func currentImage() async throws(MetadataProblem) -> MetadataImage {
+    private func currentImage() async throws(MetadataError) -> MetadataImage {
         try await context.cluster.metadata.linearizableImage()
     }
 

@@ -26,11 +26,11 @@ struct LinkStatus {
     }
 
     func json(for audience: LinkAudience, withPartitions: Bool) -> JSONValue {
-        var (shown, problems) = (topics, reports.problems.abridged(to: 100))
+        var (shown, issues) = (topics, reports.issues.abridged(to: 100))
         if case .restricted(let mayDescribe) = audience {
             shown = topics.filter { mayDescribe($0.topic.name) }
-            if !problems.isEmpty {
-                problems = ["the link has problems; they need Describe on every topic and group"]
+            if !issues.isEmpty {
+                issues = ["the link has problems; they need Describe on every topic and group"]
             }
         }
         let fetched = shown.filter(\.isFetched).flatMap(\.partitions)
@@ -58,7 +58,7 @@ struct LinkStatus {
             "copy_bytes_per_second": .integer(fetched.map(\.bytesPerSecond).saturatedSum),
             "seconds_left": .optional(secondsLeft), "followed_ms": .optional(reports.followedAt),
             "last_contact_ms": .optional(lastContact(of: shown)),
-            "problems": .texts(problems), "hidden_topics": .integer(topics.count - shown.count),
+            "problems": .texts(issues), "hidden_topics": .integer(topics.count - shown.count),
             "topics": .array(shown.map { json(of: $0, withPartitions: withPartitions) }),
         ])
     }

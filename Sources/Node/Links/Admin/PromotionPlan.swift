@@ -110,7 +110,7 @@ struct PromotionPlan {
         guard !accepted.isEmpty else { return }
         guard storesTerms else {
             let level = context.image.featureLevel
-            throw MetadataProblem(.invalidRequest, "accept", needs: .level4, at: level)
+            throw MetadataError(.invalidRequest, "accept", needs: .level4, at: level)
         }
         guard accepted.count <= PromotionTerms.maxAccepted else {
             throw ConsoleError(
@@ -249,7 +249,7 @@ struct PromotionPlan {
         }
         // Such as a mirror that is delayed: the status ends with the link.
         if !isForced, !audience.isRestricted {
-            warnings += reports.problems.filter { !warnings.contains($0) }.abridged(to: 20)
+            warnings += reports.issues.filter { !warnings.contains($0) }.abridged(to: 20)
         }
         let members: [(name: String, value: JSONValue)] = [
             ("name", .string(link.name)), ("forced", .bool(isForced)),

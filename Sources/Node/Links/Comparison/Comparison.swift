@@ -15,7 +15,7 @@ struct Comparison: Sendable {
         }
 
         /// What a status and the health complain of.
-        var problems: [String] {
+        var issues: [String] {
             // While the source is in use, these kinds are always a little behind.
             let moving: Set<StateKind> = [.positions, .deliveryState, .schemas]
             return differences.filter {

@@ -13,7 +13,7 @@ struct FindingsCall: NodeCallHandler {
     static let operations: [NodeOperation] = [.linkFindings]
 
     let cluster: ClusterState
-    let board: ProblemBoard
+    let board: LinkIssues
 
     func serve(_ call: NodeCall) async -> ByteSlice? {
         var reader = ByteReader(call.payload)

@@ -95,6 +95,6 @@ actor LinkFollower: LoopActor {
         context.mirrors.local.board.update(link.id) {
             $0.differences = found.replacing($0.differences ?? []).limited(to: 500)
         }
-        return found.problems
+        return found.issues
     }
 }

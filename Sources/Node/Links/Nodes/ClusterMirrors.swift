@@ -9,7 +9,7 @@ struct ClusterMirrors: Sendable {
     /// What the nodes that responded have reported.
     struct Reports: Sendable {
         var partitions: [TopicPartition: MirrorReport] = [:]
-        var problems: [String] = []
+        var issues: [String] = []
         var followedAt: Int64?
 
         mutating func add(_ node: NodeMirrorReport) {
@@ -27,7 +27,7 @@ struct ClusterMirrors: Sendable {
                 }
                 partitions[report.id] = report
             }
-            problems += node.problems.filter { !problems.contains($0) }
+            issues += node.issues.filter { !issues.contains($0) }
             followedAt = [followedAt, node.followedAt].compactMap { $0 }.max()
         }
     }

@@ -15,7 +15,7 @@ struct LocalMirrors: NodeCallHandler {
     let cluster: ClusterState
     let mirrors: NodeMirrors
     let lastBatches: LastBatches
-    let board: ProblemBoard
+    let board: LinkIssues
 
     func serve(_ call: NodeCall) async -> ByteSlice? {
         guard let request = try? MirrorCall(decoding: call.payload) else { return nil }
@@ -30,7 +30,7 @@ struct LocalMirrors: NodeCallHandler {
             let entry = board[link.id]
             return NodeMirrorReport(
                 partitions: statuses.map(MirrorReport.init),
-                problems: entry.problems + Self.delays(in: statuses),
+                issues: entry.issues + Self.delays(in: statuses),
                 followedAt: entry.followedAt
             )
         }

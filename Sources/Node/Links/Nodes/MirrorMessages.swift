@@ -180,14 +180,14 @@ struct MirrorReport: Sendable, Equatable {
 /// A node's response to a ``MirrorCall``.
 package struct NodeMirrorReport: Sendable, Equatable {
     var partitions: [MirrorReport] = []
-    var problems: [String] = []
-    /// Of the metadata leader: see ``ProblemBoard/Entry/followedAt``; -1 on the wire for none.
+    var issues: [String] = []
+    /// Of the metadata leader: see ``LinkIssues/Entry/followedAt``; -1 on the wire for none.
     var followedAt: Int64?
 
     func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 256)
         writer.write(list: partitions) { $1.write(to: &$0) }
-        writer.write(list: problems) { $0.write(text: $1) }
+        writer.write(list: issues) { $0.write(text: $1) }
         writer.write(followedAt ?? -1)
         // Release 0.3.0 neither writes these nor reads this far.
         for report in partitions { report.writeAdditions(to: &writer) }
@@ -199,7 +199,7 @@ extension NodeMirrorReport {
     package init(decoding slice: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(slice)
         partitions = try reader.readList(elementBytes: 77, MirrorReport.read)
-        problems = try reader.readTexts()
+        issues = try reader.readTexts()
         followedAt = try reader.readOptionalNumber()
         guard reader.remaining > 0 else { return }
         for index in partitions.indices { try partitions[index].readAdditions(&reader) }

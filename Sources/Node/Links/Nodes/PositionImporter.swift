@@ -11,7 +11,7 @@ import ShareDelivery
 
 /// Creates a topic as for a client that needs it.
 package protocol OnDemandTopics: Sendable {
-    func create(_ topic: InternalTopic) async throws(MetadataProblem)
+    func create(_ topic: InternalTopic) async throws(MetadataError)
 }
 
 /// The positions of one group that a link offers to its coordinator.

@@ -215,7 +215,7 @@ final class CompactionPlanner {
         var reports: [UInt64: Reports] = [:]
         for partition in partitions { reports[partition.groupID] = Reports() }
         let members = partitions.map { (group: $0.groupID, ids: $0.replica.status.membership) }
-        for peer in manager.peers.heard.sorted() where peer != manager.replicaID {
+        for peer in manager.peers.livePeers.sorted() where peer != manager.replicaID {
             var groups = members.filter { $0.ids.contains(peer) }.map(\.group)[...]
             while !groups.isEmpty {
                 let asked = groups.prefix(CleanedOffsets.groupsPerCall)

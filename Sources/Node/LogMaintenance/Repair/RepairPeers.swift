@@ -34,7 +34,7 @@ struct RepairPeers: Sendable {
         _ payload: ByteSlice,
         _ timeout: Int64
     ) async -> ByteSlice? {
-        guard let calls, calls.heard[node] != nil else { return nil }
+        guard let calls, calls.livePeers[node] != nil else { return nil }
         return try? await calls.call(node, operation, payload, within: timeout)
     }
 }

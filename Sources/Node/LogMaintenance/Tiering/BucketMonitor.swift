@@ -36,7 +36,8 @@ package struct BucketMonitor: Sendable {
             let standing = try await bucket.ownership.confirm()
             conditions.set(Self.conditionKind, to: standing.isProvisional ? notTakenOver : nil)
             if isRaiseDue() { try await bucket.ownership.raise() }
-            guard standing.isProvisional, try await predecessors.isSilent(in: bucket, standing)
+            guard standing.isProvisional,
+                try await predecessors.isUnresponsive(in: bucket, standing)
             else { return }
             try await Self.takeOver(bucket, conditions, because: "earlier clusters are silent")
         } catch {

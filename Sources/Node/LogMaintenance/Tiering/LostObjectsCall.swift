@@ -49,7 +49,7 @@ package struct LostObjectsCall: NodeCallHandler {
             return sum
         }
         let request = Message(objects: objects).encoded()
-        let others = calls.heard.keys.sorted().filter { $0 != shard.nodeID }
+        let others = calls.livePeers.keys.sorted().filter { $0 != shard.nodeID }
         let responses = await shard.concurrently(others) { node in
             try? Message(
                 decoding: await calls.call(node, .lostObjects, request, within: Self.timeout)

@@ -28,7 +28,7 @@ package struct RepackCall: NodeCallHandler {
         await repack(Set(objects))
         let shard = maintenance[0].shard
         guard let calls = shard.environment.calls() else { return }
-        for node in calls.heard.keys.sorted() where node != shard.nodeID {
+        for node in calls.livePeers.keys.sorted() where node != shard.nodeID {
             _ = try? await calls.call(node, .repack, request, within: Self.timeout)
         }
     }

@@ -9,7 +9,7 @@ final class TieredStorage: RemoteStorage {
     /// A segment holds at most so many uploads: a snapshot carries the segments that are not wholly
     /// in the bucket.
     private static let uploadsPerSegment = 4
-    private static let uploadsBehind = AppendProblem(
+    private static let uploadsBehind = AppendError(
         .kafkaStorageError,
         "\(UploadError.diskAlmostFull)"
     )
@@ -26,7 +26,7 @@ final class TieredStorage: RemoteStorage {
 
     var bucket: Bucket { storage.bucket }
     var reader: RemoteReader { storage.reader }
-    var appendRefusal: AppendProblem? { headroom.isUsedUp ? Self.uploadsBehind : nil }
+    var appendRefusal: AppendError? { headroom.isUsedUp ? Self.uploadsBehind : nil }
 
     func objectMayBeLost(_ object: ObjectName) {
         if !rewriter.lost.contains(object) { rewriter.replaceLost([object]) }

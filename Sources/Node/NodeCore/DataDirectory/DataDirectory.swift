@@ -35,7 +35,7 @@ package struct DataDirectory {
         let lock = try lock(path, files)
         try expectNoneOfKafkas(path, files)
         guard !files.exists(path + "/" + DirectoryLayout.repairJournalName) else {
-            throw DataDirectoryProblem(
+            throw DataDirectoryError(
                 "a repair of \(path) was interrupted; finish it with `chronik-server repair --apply`"
             )
         }
@@ -53,14 +53,14 @@ package struct DataDirectory {
         }
         var known = try DirectoryProperties.read(path + "/" + metaName, files)
         guard wanted == nil || wanted == known.clusterID else {
-            if known.hasRandomClusterID { throw DataDirectoryProblem(standalone: path, known) }
-            throw DataDirectoryProblem(
+            if known.hasRandomClusterID { throw DataDirectoryError(standalone: path, known) }
+            throw DataDirectoryError(
                 "the data directory \(path) belongs to cluster \(known.clusterID), not to"
                     + " \(wanted ?? "")"
             )
         }
         guard known.nodeID == nodeID else {
-            throw DataDirectoryProblem(
+            throw DataDirectoryError(
                 "the data directory \(path) belongs to node \(known.nodeID), not to node \(nodeID)"
             )
         }
@@ -99,7 +99,7 @@ package struct DataDirectory {
             return HeldLock(try files.lock(path + "/" + lockName))
         } catch {
             guard error.reason == .locked else { throw error }
-            throw DataDirectoryProblem(
+            throw DataDirectoryError(
                 "another process uses the data directory \(path); stop it, or choose another"
                     + " with --data-dir"
             )
@@ -107,7 +107,7 @@ package struct DataDirectory {
     }
 
     /// Refuses a directory that may hold formats above the supported level.
-    package func checkFeatureLevel(_ supported: FeatureLevel) throws(NodeProblem) {
+    package func checkFeatureLevel(_ supported: FeatureLevel) throws(NodeError) {
         let finalized = properties.featureLevel
         guard finalized > supported else { return }
         throw .featureLevel(finalized: finalized, node: properties.nodeID, supports: supported)
@@ -122,7 +122,7 @@ package struct DataDirectory {
         guard names.contains(where: { files.exists(path + "/" + $0) }),
             try !holdsAnything(path + "/wal", files)
         else { return }
-        throw DataDirectoryProblem(
+        throw DataDirectoryError(
             "\(path) is a data directory of Apache Kafka, which this program cannot read; choose"
                 + " another with --data-dir"
         )
@@ -132,7 +132,7 @@ package struct DataDirectory {
     private static func expectEmpty(_ path: String, _ files: FileSystem) throws {
         for (name, content) in [("topics", "topics"), ("wal", "a write-ahead log")]
         where try holdsAnything(path + "/" + name, files) {
-            throw DataDirectoryProblem(
+            throw DataDirectoryError(
                 "\(path) has \(content) but no \(metaName). \(DirectoryProperties.remedy)"
             )
         }
@@ -156,7 +156,7 @@ package struct DataDirectory {
 }
 
 /// Why a data directory cannot be used, and what to do.
-package struct DataDirectoryProblem: Error, CustomStringConvertible {
+package struct DataDirectoryError: Error, CustomStringConvertible {
     package let description: String
     package init(_ description: String) { self.description = description }
 

@@ -99,7 +99,7 @@ package struct DirectoryProperties: Sendable, Equatable {
 
     /// Reads the file and changes nothing; the directory id is zero if the file predates those.
     ///
-    /// - Throws: `FileError`, or ``DataDirectoryProblem`` if it is damaged or of a later version.
+    /// - Throws: `FileError`, or ``DataDirectoryError`` if it is damaged or of a later version.
     static func read(_ path: String, _ files: FileSystem) throws -> DirectoryProperties {
         let (entries, hasChecksum) = try Self.entries(path, files)
         func value<T>(_ key: String, default: T? = nil, _ parse: (String) -> T?) throws -> T {
@@ -110,7 +110,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         }
         let version = try value("version") { Int($0) }
         guard formatVersions.contains(version) else {
-            throw DataDirectoryProblem(
+            throw DataDirectoryError(
                 "\(path) has format version \(version); this program"
                     + " knows \(formatVersions.lowerBound) to \(formatVersions.upperBound)"
             )
@@ -147,7 +147,7 @@ package struct DirectoryProperties: Sendable, Equatable {
     ) throws -> DirectoryProperties? {
         do {
             return try read(path, files)
-        } catch let error as DataDirectoryProblem {
+        } catch let error as DataDirectoryError {
             // A checksum vouches for a version that this program does not know.
             guard (try? entries(path, files))?.hasChecksum != true else { throw error }
             return nil
@@ -190,7 +190,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         node; in a cluster, have the cluster replace the node, and start it with an empty directory
         """
 
-    private static func damaged(_ path: String, _ finding: String) -> DataDirectoryProblem {
-        DataDirectoryProblem("\(path) is damaged: \(finding). \(remedy)")
+    private static func damaged(_ path: String, _ finding: String) -> DataDirectoryError {
+        DataDirectoryError("\(path) is damaged: \(finding). \(remedy)")
     }
 }

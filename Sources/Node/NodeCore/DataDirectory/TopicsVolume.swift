@@ -36,7 +36,7 @@ package struct TopicsVolume {
         guard let other = try owners().first(where: { $0 != own }),
             try DataDirectory.holdsAnything(path, files)
         else { return }
-        throw DataDirectoryProblem(
+        throw DataDirectoryError(
             "\(path) belongs to the data directory \(other), not to \(own); mount this node's own"
         )
     }
@@ -53,7 +53,7 @@ package struct TopicsVolume {
     func claim(for properties: DirectoryProperties) throws -> KafkaUUID? {
         try checkOwner(properties)
         if let marker = try missingMarker(properties) {
-            throw DataDirectoryProblem(
+            throw DataDirectoryError(
                 "\(marker) is missing, so the volume may be another node's; mount this node's own."
                     + " If it is, create that file, empty"
             )

@@ -60,13 +60,13 @@ package final class ArrivalPool: Sendable {
     /// Counts what has arrived of a request and returns, once more of it may be read, how much.
     package func received(_ bytes: Int, of arrival: Arrival) async -> Int {
         arrival.bytes += bytes
-        let (room, signal): (Int, Signal?) = arrivals.withLock { arrivals in
+        let (freeSpace, signal): (Int, Signal?) = arrivals.withLock { arrivals in
             arrivals.bytes += bytes
-            let room = limit - arrivals.bytes
-            guard room <= 0 else { return (room, nil) }
+            let freeSpace = limit - arrivals.bytes
+            guard freeSpace <= 0 else { return (freeSpace, nil) }
             let identity = ObjectIdentifier(arrival)
             if arrivals.privileged == nil { arrivals.privileged = identity }
-            if arrivals.privileged == identity { return (room, nil) }
+            if arrivals.privileged == identity { return (freeSpace, nil) }
             let signal = Signal()
             arrivals.waiting.append(
                 Waiting(
@@ -75,12 +75,12 @@ package final class ArrivalPool: Sendable {
                     signal: signal
                 )
             )
-            return (room, signal)
+            return (freeSpace, signal)
         }
         await signal?.wait()
-        arrival.isPrivileged = room <= 0
+        arrival.isPrivileged = freeSpace <= 0
         // A share of the room only, for others may be reading too.
-        return max(Self.leastRead, room / 8)
+        return max(Self.leastRead, freeSpace / 8)
     }
 
     /// Whether somebody waits until other requests are whole.

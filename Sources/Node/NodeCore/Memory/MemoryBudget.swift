@@ -89,7 +89,7 @@ package final class MemoryBudget: Sendable {
     package var isExhausted: Bool { held.reaches(heldLimit) && !isStuck }
 
     /// Returns at once while there is room; otherwise once there is.
-    package func waitForRoom() async {
+    package func waitForCapacity() async {
         while isExhausted {
             await withUnsafeContinuation { continuation in
                 gate.withLock { $0.append(continuation) }

@@ -68,9 +68,9 @@ extension ClusterView {
     }
 
     /// Those of the leaderless partitions that need the votes of all their replicas.
-    func awaitingReplicas(among problems: [ClusterHealth.Problem]) -> [ClusterHealth.Problem] {
-        problems.compactMap { problem in
-            guard case .leaderless(let topic, let index) = problem,
+    func awaitingReplicas(among issues: [ClusterHealth.Issue]) -> [ClusterHealth.Issue] {
+        issues.compactMap { failure in
+            guard case .leaderless(let topic, let index) = failure,
                 let group = image.topic(topic)?.partitions[checked: index]?.groupID,
                 reports.values.contains(where: { $0.lackingCachedWrites.contains(group) })
             else { return nil }
@@ -81,7 +81,7 @@ extension ClusterView {
 
 extension CachedWrites {
     /// `nil` unless a loss was recorded lately; `now` is in milliseconds since 1970.
-    func warning(at now: Int64) -> ClusterHealth.Problem? {
+    func warning(at now: Int64) -> ClusterHealth.Issue? {
         guard let losses, losses.time > now - Self.warningMilliseconds else { return nil }
         return .cachedWriteLoss(topic: topic, partition: partition, losses)
     }

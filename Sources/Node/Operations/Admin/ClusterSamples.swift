@@ -11,7 +11,7 @@ final class ClusterSamples: Sendable {
         var fencedBrokers = 0
         var leaderless = 0
         var underReplicated = 0
-        var awake = 0
+        var active = 0
         var damagedSegments = 0
         var healthErrors: [(name: String, value: Int)] = []
         /// The first ``ReplicaReport/maxListedDamage`` of this node.
@@ -57,7 +57,7 @@ final class ClusterSamples: Sendable {
             "Partitions with replicas that are not in sync."
         ) { $0.underReplicated }
         gauge("chronik_raft_awake_groups", "Raft groups of this node that are not quiesced.") {
-            $0.awake
+            $0.active
         }
         gauge("chronik_damaged_segments", "Segments of this node with unrepaired damage.") {
             $0.damagedSegments

@@ -61,47 +61,47 @@ final class HealthCheck: NodeCallHandler {
 
     func health() async -> ClusterHealth {
         async let others = cluster.statusOfOthers(ReplicaReport.request)
-        async let ofPoints = recoveryPoints?.problems() ?? []
-        var problems = ownLogProblems
+        async let ofPoints = recoveryPoints?.issues() ?? []
+        var issues = ownLogIssues
         let readings = await cluster.readings()
         let isDiskFull = await cluster.status().isDiskFull
         let found = await others
         var view = await cluster.view()
         view.reports = found.compactMapValues(\.replicas)
         view.reports[cluster.nodeID] = await replicaReport()
-        let noLeader = ClusterHealth.Problem.other(
+        let noLeader = ClusterHealth.Issue.other(
             StartupProgress.noMetadataLeader(unreachable: [])
         )
-        if view.metadataLeader == nil && cluster.network != nil { problems.append(noLeader) }
+        if view.metadataLeader == nil && cluster.network != nil { issues.append(noLeader) }
         for id in cluster.nodeIDs
         where id != cluster.nodeID && (found[id] == nil || !view.up.contains(id)) {
-            problems.append(.nodeDown(id))
+            issues.append(.nodeDown(id))
         }
         for id in cluster.nodeIDs
         where id == cluster.nodeID ? isDiskFull : found[id]?.isDiskFull == true {
-            problems.append(.diskFull(node: id))
+            issues.append(.diskFull(node: id))
         }
         for id in cluster.nodeIDs where found[id]?.hasOffline == true {
-            problems.append(.hasOffline(node: id))
+            issues.append(.hasOffline(node: id))
         }
         for (id, report) in view.reports.sorted(by: { $0.key < $1.key }) {
-            problems += report.objectStore.map { .objectStore(node: id, $0) }
+            issues += report.objectStore.map { .objectStore(node: id, $0) }
         }
-        problems += await ofPoints.map { .objectStore(node: nil, $0) }
-        problems += await worker.run { [view] in
-            let ofPartitions = view.problems(readings)
-            return view.replicaProblems + ofPartitions + view.awaitingReplicas(among: ofPartitions)
+        issues += await ofPoints.map { .objectStore(node: nil, $0) }
+        issues += await worker.run { [view] in
+            let ofPartitions = view.issues(readings)
+            return view.replicaIssues + ofPartitions + view.awaitingReplicas(among: ofPartitions)
         }
-        problems += view.conditions(.error)
+        issues += view.conditions(.error)
         let now = cluster.loop.clock.wallMilliseconds
-        let (warnings, cachedWrites, dependencies) = await worker.run { [view, problems] in
+        let (warnings, cachedWrites, dependencies) = await worker.run { [view, issues] in
             let cached = view.cachedWrites
             let others = view.conditions(.warning) + view.oneReplica + view.twoReplicas
             let warnings = cached.compactMap { $0.warning(at: now) } + others
-            return (warnings + view.keptTopicWarnings, cached, view.dependencies(of: problems))
+            return (warnings + view.keptTopicWarnings, cached, view.dependencies(of: issues))
         }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
-        var health = ClusterHealth(problems, warnings: warnings, unlistedDamage: unlisted)
+        var health = ClusterHealth(issues, warnings: warnings, unlistedDamage: unlisted)
         health.cachedWrites = cachedWrites
         health.dependencies = dependencies
         health.dependencies[noLeader] = cluster.nodeIDs
@@ -111,13 +111,13 @@ final class HealthCheck: NodeCallHandler {
     /// Only a node that leads the metadata, or knows no leader, asks all the others for a scrape.
     func healthForMetrics() async -> ClusterHealth {
         let isFollower = await cluster.metadataLeader() ?? cluster.nodeID != cluster.nodeID
-        return isFollower ? ClusterHealth(ownLogProblems) : await health()
+        return isFollower ? ClusterHealth(ownLogIssues) : await health()
     }
 
     /// No other node reports these.
-    private var ownLogProblems: [ClusterHealth.Problem] {
+    private var ownLogIssues: [ClusterHealth.Issue] {
         let isAtLimit = wal.pressure.admission(of: .produce) == .wait
-        let failed: [ClusterHealth.Problem] =
+        let failed: [ClusterHealth.Issue] =
             wal.isPoisoned ? [.logFailed(node: cluster.nodeID)] : []
         return failed + (isAtLimit ? [.logFull(node: cluster.nodeID)] : [])
     }

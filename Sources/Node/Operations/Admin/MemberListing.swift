@@ -21,7 +21,10 @@ struct MemberListing: NodeCallHandler {
     func serve(_ call: NodeCall) async -> ByteSlice? { ByteSlice(version) }
 
     func members() async -> ClusterMembers {
-        let releases = await releases.all(heard: cluster.network?.heard ?? [:], cluster.network)
+        let releases = await releases.all(
+            livePeers: cluster.network?.livePeers ?? [:],
+            cluster.network
+        )
         let isReady = await health.readiness() == .ready
         let image = cluster.image
         let group = await cluster.metadata.view().group.map { GroupMembers($0.membership) }

@@ -102,7 +102,7 @@ final class MetricsSampler: Sendable {
             if !view.canServe(status) { values.leaderless += 1 }
             if !view.missingReplicas(status).isEmpty { values.underReplicated += 1 }
         }
-        values.awake = sorted.count { $0.value.isAwake }
+        values.active = sorted.count { $0.value.isActive }
         values.proposals = sorted.map { ($0.key, $0.value.proposals) }
         values.lags = look(at: sorted, now)
         let wall = Double(cluster.loop.clock.wallMilliseconds)

@@ -14,7 +14,7 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
     /// Why a node's connections are unknown.
     private enum Absence: String, Error {
         case down = "it is down"
-        case silent = "it did not respond"
+        case unresponsive = "it did not respond"
         case featureLevel =
             "the cluster is below feature level 4; ask that node itself, or finish the upgrade"
     }
@@ -80,7 +80,7 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         guard
             let bytes = try? await network.call(node, .connections, request, within: Self.timeout),
             let selection = await worker.run({ try? ConnectionSelection(decoding: bytes) })
-        else { return .failure(.silent) }
+        else { return .failure(.unresponsive) }
         return .success(selection)
     }
 

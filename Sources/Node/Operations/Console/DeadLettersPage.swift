@@ -76,10 +76,10 @@ struct DeadLettersPage {
                 "offset": .offset(letter.originOffset.flatMap { $0 < 0 ? nil : $0 }),
             ])
         }
-        let problem: String? = if case .unusable(let why) = letter.content { why } else { nil }
+        let failure: String? = if case .unusable(let why) = letter.content { why } else { nil }
         return [
             ("source", source ?? .null), ("reason", text(letter.reason)),
-            ("deliveries", .optional(letter.deliveries)), ("problem", text(problem)),
+            ("deliveries", .optional(letter.deliveries)), ("problem", text(failure)),
             ("requeued", progress.map { .bool($0.isDone(letter.offset)) } ?? .null),
         ]
     }

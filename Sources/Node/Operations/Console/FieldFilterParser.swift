@@ -194,11 +194,11 @@ struct FieldFilterParser {
         invalid("expected 'and' or 'or' between conditions, and quotes around text with spaces")
     }
 
-    private func invalid(_ problem: String, at place: Substring? = nil) -> ConsoleError {
+    private func invalid(_ failure: String, at place: Substring? = nil) -> ConsoleError {
         let position = rest.base[..<(place ?? rest).startIndex].count + 1
         return ConsoleError(
             400,
-            "the field filter (where) is not valid at character \(position): \(problem)"
+            "the field filter (where) is not valid at character \(position): \(failure)"
         )
     }
 }

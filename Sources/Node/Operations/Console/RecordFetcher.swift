@@ -69,7 +69,7 @@ struct RecordFetcher {
             switch fetched[partition.index] {
             case .success(let data): scan.take(data, at: place, decoder: decoder)
             case .failure(let error) where partition.end != nil:
-                scan.problems.append((partition.index, error.message))
+                scan.errors.append((partition.index, error.message))
                 scan.partitions[place].end = nil
             default: break
             }

@@ -71,7 +71,7 @@ struct RecordScan: Sendable {
     /// A letter is read from its last ``maxHeaders`` headers, where the broker puts its own.
     var annotate: (@Sendable (_ partition: Int32, DeadLetter) -> Annotation?)?
     var partitions: [Partition] = []
-    var problems: [(partition: Int32, message: String)] = []
+    var errors: [(partition: Int32, message: String)] = []
 
     init(filter: String, limit: Int, maxBytes: Int) {
         self.filter = TextFilter(filter)
@@ -120,8 +120,8 @@ struct RecordScan: Sendable {
         }
     }
 
-    private mutating func report(_ problem: String, at place: Int) {
-        if problems.count < 100 { problems.append((partitions[place].index, problem)) }
+    private mutating func report(_ failure: String, at place: Int) {
+        if errors.count < 100 { errors.append((partitions[place].index, failure)) }
     }
 
     /// False if a limit was reached within the batch, or a schema is wanted.

@@ -136,7 +136,7 @@ struct RecordsPage {
             var scan = scan
             let (page, isAtEnd) = (newest.page, scan.partitions.isEmpty)
             scan.partitions = ends
-            scan.problems += page.unreached.map {
+            scan.errors += page.unreached.map {
                 ($0, "the scan ended at a limit before it; its records follow on later pages")
             }
             return Self.json(
@@ -159,7 +159,7 @@ struct RecordsPage {
         func cursor(_ positions: [(index: Int32, position: Int64)]) -> String {
             positions.sorted { $0.index < $1.index }.map { "\($0):\($1)" }.joined(separator: ",")
         }
-        let problems = scan.problems.map {
+        let errors = scan.errors.map {
             JSONValue.object(["partition": .integer($0.partition), "message": .string($0.message)])
         }
         let transactions = hidden.map {
@@ -172,7 +172,7 @@ struct RecordsPage {
             "records": .array(records),
             "cursor": .string(cursor(scan.partitions.map { ($0.index, $0.position) })),
             "older": .optional(older.map(cursor)), "at_end": .bool(isAtEnd),
-            "scanned": .integer(scan.scanned), "problems": .array(problems),
+            "scanned": .integer(scan.scanned), "problems": .array(errors),
             "open_transactions": .array(transactions),
         ])
     }
@@ -202,7 +202,7 @@ struct RecordsPage {
                     start == .start
                     ? first : start == .time ? found.atTime ?? end : offsets[index] ?? -1
                 if start == .offset, (0..<first).contains(wanted) {
-                    scan.problems.append((index, "the records before offset \(first) are deleted"))
+                    scan.errors.append((index, "the records before offset \(first) are deleted"))
                 }
                 let position = wanted < 0 ? end : max(wanted, first)
                 scan.partitions.append(
@@ -212,7 +212,7 @@ struct RecordsPage {
                 )
             } catch {
                 if error.status == 403 { throw error }
-                scan.problems.append((index, error.message))
+                scan.errors.append((index, error.message))
                 scan.partitions.append(
                     .init(index, from: offsets[index] ?? (start == .start ? 0 : -1), to: nil)
                 )

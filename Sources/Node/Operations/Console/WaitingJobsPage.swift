@@ -16,7 +16,7 @@ struct WaitingJobsPage {
         let id: TopicPartition
         var jobs: [WaitingJob] = []
         var keys: [Int64: JSONValue] = [:]
-        var problems: [String] = []
+        var errors: [String] = []
     }
 
     private static let maxPartitions = 32
@@ -37,7 +37,7 @@ struct WaitingJobsPage {
         }
         let partitions = try selected(by: parameters, of: group)
         let unknown = partitions.filter { $0.share == nil }.prefix(Self.maxPartitions).map {
-            Found(id: $0.id, problems: ["its leader did not respond"])
+            Found(id: $0.id, errors: ["its leader did not respond"])
         }
         let asked = await client.concurrently(Self.divide(limit, among: partitions)) {
             try await jobs(of: group.summary.id, in: $0.id, limit: $0.limit)
@@ -45,15 +45,15 @@ struct WaitingJobsPage {
         var found = asked.map { item, result in
             switch result {
             case .success(let jobs): Found(id: item.id, jobs: jobs)
-            case .failure(let error): Found(id: item.id, problems: [error.message])
+            case .failure(let error): Found(id: item.id, errors: [error.message])
             }
         }
         await addKeys(to: &found)
-        let problems = (found + unknown).flatMap { one in
-            one.problems.map { JSONValue.object(Self.members(one.id) + [("message", .string($0))]) }
+        let errors = (found + unknown).flatMap { one in
+            one.errors.map { JSONValue.object(Self.members(one.id) + [("message", .string($0))]) }
         }
         return .object([
-            "jobs": .array(found.flatMap(Self.json)), "problems": .array(problems),
+            "jobs": .array(found.flatMap(Self.json)), "problems": .array(errors),
             "total": .optional(partitions.total { $0.share?.summary.waiting }),
         ])
     }
@@ -133,7 +133,7 @@ struct WaitingJobsPage {
                 .complete(scan, until: deadline)
             for (place, read) in zip(places, scan.partitions) {
                 for match in read.matches { found[place].keys[match.offset] = match.json["key"] }
-                found[place].problems += scan.problems.filter { $0.partition == read.index }
+                found[place].errors += scan.errors.filter { $0.partition == read.index }
                     .map { "keys are missing: \($0.message)" }
             }
         }

@@ -90,8 +90,8 @@ package final class ClusterHistory: NodeCallHandler {
 
     /// Stands in for ``currentTraffic()``; `nil` unless a node of an earlier release is up.
     func counterWindow() async -> CounterRates.Window? {
-        let heard: [Int32: UInt64] = cluster.network?.heard ?? [:]
-        let isMixed = heard.values.contains { NodeIncarnation.supportedLevel(of: $0) < .level4 }
+        let livePeers: [Int32: UInt64] = cluster.network?.livePeers ?? [:]
+        let isMixed = livePeers.values.contains { NodeIncarnation.supportedLevel(of: $0) < .level4 }
         guard isMixed else { return nil }
         return await counters.window(of: statistics, in: cluster)
     }
@@ -145,7 +145,7 @@ package final class ClusterHistory: NodeCallHandler {
         guard node != cluster.nodeID else {
             return await serve(NodeCall(operation: operation, payload: payload, sender: node))
         }
-        guard let network = cluster.network, let incarnation = network.heard[node],
+        guard let network = cluster.network, let incarnation = network.livePeers[node],
             NodeIncarnation.supportedLevel(of: incarnation) >= .level4
         else { return nil }
         return try? await network.call(node, operation, payload, within: Self.timeout)

@@ -279,7 +279,7 @@ package final class ClusterStatistics: NodeCallHandler {
         until deadline: Int64
     ) async -> ByteSlice? {
         let left = deadline - clock.monotonicNanoseconds
-        guard let calls, calls.heard[node] != nil, left > 0,
+        guard let calls, calls.livePeers[node] != nil, left > 0,
             published.current.featureLevel >= .level2
         else { return nil }
         return try? await calls.call(node, .statistics, request.encoded(), within: left)

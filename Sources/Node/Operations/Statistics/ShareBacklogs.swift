@@ -17,7 +17,7 @@ struct ShareBacklog: Sendable, Equatable {
 struct ShareBacklogs: Sendable {
     private static let concurrentGroups = 32
     /// No group is asked for later than this, so a leader that hangs delays a list only once.
-    private static let patience = Int64.seconds(2)
+    private static let timeout = Int64.seconds(2)
 
     let client: ShareStateClient
     let loop: EventLoop
@@ -25,7 +25,7 @@ struct ShareBacklogs: Sendable {
     /// By the group's id; the offsets of `groups` only name their partitions.
     func lags(of groups: [GroupOffsets], in image: MetadataImage) async -> [String: [PartitionLag]]
     {
-        let deadline = loop.clock.monotonicNanoseconds + Self.patience
+        let deadline = loop.clock.monotonicNanoseconds + Self.timeout
         return await withTaskGroup(of: (String, [PartitionLag]).self) { tasks in
             var found: [String: [PartitionLag]] = [:]
             for (index, group) in groups.enumerated() {

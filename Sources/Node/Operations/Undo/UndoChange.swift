@@ -168,11 +168,11 @@ struct UndoChange: Sendable {
 }
 
 extension ConsoleError {
-    fileprivate init(_ problem: MetadataProblem) {
+    fileprivate init(_ failure: MetadataError) {
         // A topic that was deleted after the act does not return by a retry.
-        let code = problem.code == .unknownTopicOrPartition ? .policyViolation : problem.code
+        let code = failure.code == .unknownTopicOrPartition ? .policyViolation : failure.code
         self =
-            ConsoleError(code: code.rawValue, message: problem.message)
-            ?? ConsoleError(500, problem.message)
+            ConsoleError(code: code.rawValue, message: failure.message)
+            ?? ConsoleError(500, failure.message)
     }
 }

@@ -115,7 +115,9 @@ package struct ReadOutcome: Sendable {
     }
 
     /// Whether there is something in it beside records.
-    package var mustBeTold: Bool { error != .none || diverging != nil || preferredReplica != nil }
+    package var mustBeReported: Bool {
+        error != .none || diverging != nil || preferredReplica != nil
+    }
 }
 
 /// How much of a partition is read.
@@ -218,7 +220,7 @@ extension PartitionShard {
             }
             outcomes[index].setOffsets(of: partition.log, for: item)
             reader.redirect(item, of: partition, into: &outcomes[index])
-            if outcomes[index].mustBeTold { continue }
+            if outcomes[index].mustBeReported { continue }
             let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
             let isAhead = item.offset > outcomes[index].highWatermark || isEpochUnknown
             if isAhead, partition.leaderEpoch != nil {

@@ -98,7 +98,7 @@ package final class ShardFetch: @unchecked Sendable {
     private func hasEnough(_ minBytes: Int) -> Bool {
         var bytes = 0
         for index in outcomes.indices {
-            if outcomes[index].mustBeTold || outcomes[index].isFinal { return true }
+            if outcomes[index].mustBeReported || outcomes[index].isFinal { return true }
             bytes += outcomes[index].recordBytes
         }
         return bytes >= minBytes

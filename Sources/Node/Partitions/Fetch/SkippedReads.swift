@@ -61,7 +61,7 @@ package struct SkippedRead: Sendable {
         CoverageMark.skippedReadChecked.hit()
         let found = outcomes[0]
         let hasNews =
-            found.mustBeTold || ReportedOffsets(found) != sent
+            found.mustBeReported || ReportedOffsets(found) != sent
             || item.offset < found.readableEnd(for: item)
         return hasNews && partition.fetches.has(watch, for: list)
     }

@@ -105,7 +105,7 @@ struct PartitionRecovery: Sendable {
             return recovered.hasOtherVoters(than: manager.replicaID)
                 || recovered.base.membership.members.isEmpty
         }
-        if case .joiner = start.beginning { return true }
+        if case .addedReplica = start.beginning { return true }
         return false
     }
 
@@ -127,8 +127,8 @@ struct PartitionRecovery: Sendable {
             return false
         }
         let base = storage.base
-        if log.appliedRaftIndex == 0, base.index == WALRaftStorage.foundersBase.index,
-            base.term == WALRaftStorage.foundersBase.term
+        if log.appliedRaftIndex == 0, base.index == WALRaftStorage.bootstrapBase.index,
+            base.term == WALRaftStorage.bootstrapBase.term
         {
             log.begin(
                 raftIndex: base.index.rawValue,
@@ -154,7 +154,7 @@ struct PartitionRecovery: Sendable {
         let group = start.groupID
         let own = manager.replicaID
         switch start.beginning {
-        case .founder(let voters):
+        case .initialVoter(let voters):
             let membership = Membership(voters: voters.map { ReplicaID(node: $0) })
             if log.appliedRaftIndex == 0 {
                 let storage = WALRaftStorage.bootstrapped(
@@ -170,7 +170,7 @@ struct PartitionRecovery: Sendable {
             if membership.voters == [own] {
                 return WALRaftStorage(group: group, membership: membership)
             }
-        case .joiner(let epoch, let index):
+        case .addedReplica(let epoch, let index):
             if log.appliedRaftIndex == 0 {
                 let end = LogPosition(term: Term(UInt64(epoch)), index: LogIndex(index))
                 return .joining(group: group, after: end)

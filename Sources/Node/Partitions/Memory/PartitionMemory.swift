@@ -13,11 +13,11 @@ struct PartitionMemory {
     private static let guaranteedAborted = 256
 
     /// Every client retries this error, and takes it to mean that nothing was written.
-    private static let producersFull = AppendProblem(
+    private static let producersFull = AppendError(
         .notEnoughReplicas,
         "the broker's memory for producers is full; reuse producers, or raise memory.bytes"
     )
-    private static let abortedFull = AppendProblem(
+    private static let abortedFull = AppendError(
         .policyViolation,
         "the broker's memory for aborted transactions is full; shorten the topic's retention, or"
             + " raise memory.bytes"
@@ -51,7 +51,7 @@ struct PartitionMemory {
     }
 
     /// Never refuses a marker, a batch of an open transaction, or a known idempotent producer.
-    func refusal(of batch: RecordBatch, in log: PartitionLog) -> AppendProblem? {
+    func refusal(of batch: RecordBatch, in log: PartitionLog) -> AppendError? {
         guard batch.isTransactional else {
             guard producers.share.isFull, log.producers.epoch(of: batch.producerID) == nil,
                 log.producers.producers.count >= Self.guaranteedProducers

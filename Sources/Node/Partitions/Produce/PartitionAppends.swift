@@ -112,13 +112,13 @@ extension PartitionShard {
         checked: CodecWorker.Outcome,
         to partition: Partition
     ) {
-        func refuseForNow(_ problem: AppendProblem) {
+        func refuseForNow(_ failure: AppendError) {
             partition.log.producers.refuse(entry.item.batch)
-            entry.wait.settle(entry.slot, problem.result)
+            entry.wait.settle(entry.slot, failure.result)
         }
         // Its topic was deleted while it waited, and a marker may have found no transaction since.
         if partition.isKept, !entry.item.partition.isKept {
-            return refuseForNow(AppendProblem(.notLeaderOrFollower))
+            return refuseForNow(AppendError(.notLeaderOrFollower))
         }
         let batch: RecordBatch
         switch checked {
@@ -141,17 +141,17 @@ extension PartitionShard {
         }
         // Who does not lead says so, and where to go: there may be room.
         if partition.leaderEpoch != nil,
-            let problem = partition.rules.appendRefusal
+            let failure = partition.rules.appendRefusal
                 ?? refusal(by: partition, isMarker: batch.isControl, entry.item.isAdmitted)
         {
-            return refuseForNow(problem)
+            return refuseForNow(failure)
         }
         // A marker may have overtaken the batch while it was at the codec worker.
         if entry.item.transaction != nil, partition.leaderEpoch != nil,
             !entry.isVerified(in: partition)
         {
             CoverageMark.markerOvertookBatch.hit()
-            return refuseForNow(AppendProblem(.coordinatorNotAvailable))
+            return refuseForNow(AppendError(.coordinatorNotAvailable))
         }
         let growth = batch.bytes.count - entry.item.batch.bytes.count
         if growth > 0 {
@@ -184,7 +184,7 @@ extension PartitionShard {
         by partition: Partition,
         isMarker: Bool,
         _ isAdmitted: Bool
-    ) -> AppendProblem? {
+    ) -> AppendError? {
         var kind: WriteKind = partition.replica.writeKind == .metadata ? .metadata : .internalRecord
         var pressure = environment.wal.pressure
         // Markers are small, and consumers wait for them: they count as the broker's own records.
@@ -203,31 +203,31 @@ extension PartitionShard {
         }
     }
 
-    private static let flushBlocked = AppendProblem(
+    private static let flushBlocked = AppendError(
         .kafkaStorageError,
         "the partition's segments cannot be written"
     )
-    private static let registryOnly = AppendProblem(.invalidTopicException, SchemasTopic.refusal)
-    private static let writerOnly = AppendProblem(
+    private static let registryOnly = AppendError(.invalidTopicException, SchemasTopic.refusal)
+    private static let writerOnly = AppendError(
         .invalidRecord,
         "the base sequence \(RecordBatch.deadLetterSequence) marks the broker's dead letters; send -1"
     )
-    private static let registryUnavailable = AppendProblem(
+    private static let registryUnavailable = AppendError(
         .requestTimedOut,
         "this node does not know the records' schema, and cannot read the schema registry now"
     )
-    private static let diskFull = AppendProblem(.kafkaStorageError, "the disk is full")
-    private static let allowanceSpent = AppendProblem(
+    private static let diskFull = AppendError(.kafkaStorageError, "the disk is full")
+    private static let allowanceSpent = AppendError(
         .requestTimedOut,
         "the request decompresses to more than \(CodecWorker.Allowance.bytesPerRequest) bytes;"
             + " send this batch in another"
     )
-    private static let memoryFull = AppendProblem(
+    private static let memoryFull = AppendError(
         .requestTimedOut,
         "no memory is free for the recompressed batch"
     )
     /// That passes, and some clients give a batch up for an error of the disk.
-    private static let overLimit = AppendProblem(
+    private static let overLimit = AppendError(
         .requestTimedOut,
         "the write-ahead log is at its limit"
     )

@@ -26,7 +26,7 @@ package final class DiskMonitor {
     /// When the WAL last had space, or was seen to release a file.
     private var lastProgress: Int64 = 0
     private var isWALStuck = false
-    private var retreat = DiskFullRetreat()
+    private var stepDown = DiskFullStepDown()
 
     init(environment: ShardEnvironment, flusher: SegmentFlusher, clock: any Clock) {
         self.environment = environment
@@ -45,7 +45,7 @@ package final class DiskMonitor {
         checks += 1
         checkFreeSpace(shard)
         checkWALProgress(at: now)
-        if status.isFull { drainLeaderships(shard) } else { retreat.end() }
+        if status.isFull { drainLeaderships(shard) } else { stepDown.end() }
     }
 
     private func checkFreeSpace(_ shard: isolated PartitionShard) {
@@ -82,7 +82,7 @@ package final class DiskMonitor {
     private func drainLeaderships(_ shard: isolated PartitionShard) {
         let led = shard.partitions.values.filter { $0.leaderEpoch != nil && !$0.replica.isAlone }
         for partition in led.sorted(by: { $0.groupID < $1.groupID })
-        where retreat.isDue(partition.groupID, at: checks) {
+        where stepDown.isDue(partition.groupID, at: checks) {
             partition.handOver()
         }
     }

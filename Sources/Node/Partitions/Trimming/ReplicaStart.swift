@@ -54,7 +54,7 @@ extension PartitionShard {
         var request = ByteWriter(capacity: 8)
         request.write(group)
         guard environment.featureLevel() >= .level4, let calls = environment.calls(),
-            calls.heard[node] != nil
+            calls.livePeers[node] != nil
         else { return nil }
         let bytes = request.finishContiguous()
         let response = try? await calls.call(node, .replicaStart, bytes, within: .seconds(1))

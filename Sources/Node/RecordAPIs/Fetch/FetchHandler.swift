@@ -33,17 +33,17 @@ package struct FetchHandler: CallbackHandler {
     package func begin(
         _ request: FetchRequest,
         _ context: RequestContext,
-        _ answer: Answer<FetchRequest>
+        _ response: HandlerResponse<FetchRequest>
     ) {
         var request = request
         // Kafka's throttled response: no partitions and no session.
-        if let usage = answer.pending.usage,
+        if let usage = response.pending.usage,
             !usage.limit(maxBytes: &request.maxBytes, isIncremental: request.isIncremental)
         {
-            return answer.give(FetchResponse())
+            return response.give(FetchResponse())
         }
         let (client, budget) = (context.client, context.budget)
-        let fetch = FetchInbox.Fetch(request: request, context: context, answer: answer)
+        let fetch = FetchInbox.Fetch(request: request, context: context, response: response)
         guard client.state(FetchInbox.self).put(fetch) else { return }
         Task.immediate(executorPreference: client.loop) {
             await serve(client, budget: budget, on: sessions[client.loop.index])
@@ -71,19 +71,19 @@ package struct FetchHandler: CallbackHandler {
         while let fetch = await inbox.next(from: client) {
             let (request, context) = (fetch.request, fetch.context)
             guard (0...1).contains(request.isolationLevel) else {
-                fetch.answer.give(FetchResponse(refusing: request, version: context.apiVersion))
+                fetch.response.give(FetchResponse(refusing: request, version: context.apiVersion))
                 continue
             }
             let own = inbox.session.load(ordering: .relaxed)
             switch open(request, context, sessions, ownSession: own, spare: reader.spare) {
-            case .rejected(let code): fetch.answer.give(FetchResponse(error: code))
+            case .rejected(let code): fetch.response.give(FetchResponse(error: code))
             case .plan(let plan):
                 begin(request, context, in: plan.session)
                 reader.begin(request, in: plan.session)
                 await reader.read()
-                reader.countRecords(in: fetch.answer.pending)
+                reader.countRecords(in: fetch.response.pending)
                 let response = respond(to: request, context, plan, &reader)
-                fetch.answer.give(response)
+                fetch.response.give(response)
                 // Only now does the connection count the records.
                 reader.end()
                 sessions.steps.increment(by: plan.session.endFetch())

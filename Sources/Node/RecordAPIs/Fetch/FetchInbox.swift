@@ -13,7 +13,7 @@ final class FetchInbox: ConnectionState, @unchecked Sendable {
     struct Fetch {
         let request: FetchRequest
         let context: RequestContext
-        let answer: Answer<FetchRequest>
+        let response: HandlerResponse<FetchRequest>
     }
 
     /// Wakes the task, whether it waits for a fetch or for records.
@@ -25,7 +25,7 @@ final class FetchInbox: ConnectionState, @unchecked Sendable {
 
     /// - Returns: Whether the caller must start the task.
     func put(_ fetch: Fetch) -> Bool {
-        precondition(waiting == nil, "fetch \(fetch.answer.correlationID) overtakes another")
+        precondition(waiting == nil, "fetch \(fetch.response.correlationID) overtakes another")
         waiting = fetch
         signal.fire()
         defer { hasTask = true }

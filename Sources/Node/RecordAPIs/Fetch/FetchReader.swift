@@ -17,7 +17,7 @@ struct FetchReader {
     /// What a round of reads has found, over all its partitions.
     private struct Round {
         var recordBytes = 0
-        var mustBeTold = false
+        var mustBeReported = false
         var isFinal = false
         var hasGap = false
         var hasDownload = false
@@ -30,10 +30,10 @@ struct FetchReader {
             of session: FetchSession,
             into space: inout ResponseSpace
         ) {
-            let (entry, isUrgent) = (session[result.slot], result.outcome.mustBeTold)
+            let (entry, isUrgent) = (session[result.slot], result.outcome.mustBeReported)
             space.take(result.outcome, partitionMaxBytes: Int(entry.maxBytes))
             recordBytes += result.outcome.recordBytes
-            if isUrgent { mustBeTold = true }
+            if isUrgent { mustBeReported = true }
             if result.outcome.isFinal { isFinal = true }
             if result.outcome.isGap { hasGap = true }
             if result.outcome.download != nil { hasDownload = true }
@@ -162,7 +162,7 @@ struct FetchReader {
     }
 
     mutating func rememberReferrals() {
-        guard round.mustBeTold, !session.terms.nearNodes.isEmpty else { return }
+        guard round.mustBeReported, !session.terms.nearNodes.isEmpty else { return }
         let now = client.loop.clock.monotonicNanoseconds
         for place in reading {
             let result = results.found[place]
@@ -269,7 +269,7 @@ struct FetchReader {
 
     /// As in Kafka, a partition that does not exist does not end the wait for those that do.
     private var isEnough: Bool {
-        if round.mustBeTold { return true }
+        if round.mustBeReported { return true }
         // Even a fetch that never waits for records waits for memory, or its client would spin.
         if round.lacksMemory { return round.recordBytes > 0 }
         return round.recordBytes >= minBytes || refusedCount == session.count || round.isFinal

@@ -116,7 +116,8 @@ extension FetchResponse.PartitionData {
         lastStableOffset = outcome.lastStableOffset
         logStartOffset = outcome.logStartOffset
         // Null where Kafka does not look for aborted transactions.
-        let hasList = outcome.error.isOfUnknownPartition || isReadCommitted && !outcome.mustBeTold
+        let hasList =
+            outcome.error.isOfUnknownPartition || isReadCommitted && !outcome.mustBeReported
         if !hasList {
             abortedTransactions = nil
         } else if !outcome.records.isEmpty, !outcome.aborted.isEmpty {

@@ -267,7 +267,7 @@ final class FetchSession: @unchecked Sendable {
     func noteSent(_ outcome: ReadOutcome, at slot: Int, servesLast: Bool) -> Bool {
         let offsets = ReportedOffsets(outcome)
         if outcome.records.isEmpty {
-            if !outcome.mustBeTold, self[slot].sent == offsets { return false }
+            if !outcome.mustBeReported, self[slot].sent == offsets { return false }
         } else if servesLast {
             lastTurn += 1
             self[slot].turn = lastTurn

@@ -48,22 +48,22 @@ extension AuthorizedRequest {
     /// The request for the handler; `nil` if it is answered already.
     ///
     /// The one place where requests are authorized and their changes audited.
-    package func admit(_ context: RequestContext, _ answer: inout Answer<Self>) -> Self? {
+    package func admit(_ context: RequestContext, _ reply: inout HandlerResponse<Self>) -> Self? {
         let access = context.access
         guard access.isAudited else { return self }
         switch access.isUnrestricted ? .allowed : authorize(access, version: context.apiVersion) {
         case .allowed, .checkedByHandler:
-            answer.amendment = auditor(access)
+            reply.amendment = auditor(access)
             return self
         case .restricted(let rest, let amend):
             let audit = rest.auditor(access)
-            answer.amendment = {
+            reply.amendment = {
                 audit?(&$0)
                 amend(&$0)
             }
             return rest
-        case .refused(let response): answer.give(response)
-        case .disconnected(let end): answer.close(end)
+        case .refused(let response): reply.give(response)
+        case .disconnected(let end): reply.close(end)
         }
         return nil
     }

@@ -24,7 +24,7 @@ package protocol CallbackHandler: Sendable {
     /// The versions that work, which is what ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
     /// Gives its answer once, on the connection's loop, on which it is called; maybe at once.
-    func begin(_ request: Request, _ context: RequestContext, _ answer: Answer<Request>)
+    func begin(_ request: Request, _ context: RequestContext, _ response: HandlerResponse<Request>)
 }
 
 /// Why a connection is to be closed in place of an answer.
@@ -42,27 +42,27 @@ package struct ConnectionEnd: Error {
 // In the module of the produce and fetch handlers, so that these are specialized for them.
 extension AnyRequestHandler {
     package init<H: RequestHandler>(_ handler: H) {
-        self.init(H.versions) { (request: H.Request, context, answer) in
+        self.init(H.versions) { (request: H.Request, context, response) in
             Task.immediate(executorPreference: context.client.loop) {
                 do throws(ConnectionEnd) {
-                    answer.give(try await handler.handle(request, context))
+                    response.give(try await handler.handle(request, context))
                 } catch {
-                    answer.close(error)
+                    response.close(error)
                 }
             }
         }
     }
 
     package init<H: CallbackHandler>(_ handler: H) {
-        self.init(H.versions) { (request: H.Request, context, answer) in
-            handler.begin(request, context, answer)
+        self.init(H.versions) { (request: H.Request, context, response) in
+            handler.begin(request, context, response)
         }
     }
 
     /// `begin` gets only what the request's declaration admits.
     package init<R: AuthorizedRequest>(
         _ versions: ClosedRange<Int16>,
-        _ begin: @escaping @Sendable (R, RequestContext, Answer<R>) -> Void
+        _ begin: @escaping @Sendable (R, RequestContext, HandlerResponse<R>) -> Void
     ) {
         precondition(
             R.validVersions.lowerBound <= versions.lowerBound
@@ -71,14 +71,16 @@ extension AnyRequestHandler {
         )
         self.init(api: R.apiKey, versions: versions) {
             (reader: inout ByteReader, context, pending) throws(MalformedBytes) in
-            var answer = Answer<R>(
+            var response = HandlerResponse<R>(
                 pending: pending,
                 version: context.apiVersion,
                 correlationID: context.correlationID,
                 maxResponseBytes: context.limits.maxResponseBytes
             )
             let request = try R(from: &reader, version: context.apiVersion)
-            if let admitted = request.admit(context, &answer) { begin(admitted, context, answer) }
+            if let admitted = request.admit(context, &response) {
+                begin(admitted, context, response)
+            }
         }
     }
 }

@@ -215,7 +215,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         let key: ConnectionCache.TopicKey =
             isByID ? .id(request.topicData[index].topicId) : .name(request.topicData[index].name)
         let topic: MetadataImage.Topic?
-        if case .client(_, let answer) = sender, let recent = answer.pending.cache {
+        if case .client(_, let response) = sender, let recent = response.pending.cache {
             topic = recent.topic(key, in: cache.published)
         } else {
             topic = key.topic(in: cache.published)
@@ -333,11 +333,11 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     private func endCall() {
         pendingCalls -= 1
         guard pendingCalls == 0 else { return }
-        guard hasResult({ $0 != .none }), case .client(_, let answer) = sender else {
+        guard hasResult({ $0 != .none }), case .client(_, let response) = sender else {
             return respond()
         }
-        if case .later = answer.pending.turn, hasResult({ $0 == .outOfOrderSequenceNumber }) {
-            answer.pending.turn = .awaited(by: self)
+        if case .later = response.pending.turn, hasResult({ $0 == .outOfOrderSequenceNumber }) {
+            response.pending.turn = .awaited(by: self)
         } else {
             earlierRequestsEnded()
         }
@@ -404,19 +404,19 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         for topic in 0..<count {
             lastResponse.responses[topic].name = request.topicData[topic].name
             lastResponse.responses[topic].topicId = request.topicData[topic].topicId
-            var answers: [ProduceResponse.PartitionProduceResponse] = []
-            swap(&answers, &lastResponse.responses[topic].partitionResponses)
-            answers.removeAll(keepingCapacity: true)
+            var responses: [ProduceResponse.PartitionProduceResponse] = []
+            swap(&responses, &lastResponse.responses[topic].partitionResponses)
+            responses.removeAll(keepingCapacity: true)
             let parts = request.topicData[topic].partitionData
-            answers.reserveCapacity(parts.count)
+            responses.reserveCapacity(parts.count)
             for place in parts.indices {
                 // Filled in place: a finished one would be copied.
-                answers.append(.init())
-                answers[place].index = parts[place].index
-                answers[place].describe(targets[next].result, &recordErrors)
+                responses.append(.init())
+                responses[place].index = parts[place].index
+                responses[place].describe(targets[next].result, &recordErrors)
                 next += 1
             }
-            lastResponse.responses[topic].partitionResponses = answers
+            lastResponse.responses[topic].partitionResponses = responses
         }
         lastResponse.nodeEndpoints = LeaderHints.endpoints(at: addresses(), among: targets.indices)
         {
@@ -447,7 +447,7 @@ extension AppendPlan {
         _ outcome: ProduceProxy.Outcome,
         _ request: ProduceRequest
     ) -> [AppendResult] {
-        if case .answered(let answer) = outcome, let results = results(answer, request) {
+        if case .responded(let response) = outcome, let results = results(response, request) {
             return results
         }
         var result = AppendResult(
@@ -463,12 +463,12 @@ extension AppendPlan {
 
     /// The leader's results; `nil` if they do not match the request.
     private static func results(
-        _ answer: ProduceResponse,
+        _ response: ProduceResponse,
         _ request: ProduceRequest
     ) -> [AppendResult]? {
         var results: [AppendResult] = []
-        guard answer.responses.count == request.topicData.count else { return nil }
-        for (topic, asked) in zip(answer.responses, request.topicData) {
+        guard response.responses.count == request.topicData.count else { return nil }
+        for (topic, asked) in zip(response.responses, request.topicData) {
             guard topic.name == asked.name,
                 topic.partitionResponses.map(\.index) == asked.partitionData.map(\.index)
             else { return nil }
@@ -479,19 +479,19 @@ extension AppendPlan {
 }
 
 extension AppendResult {
-    fileprivate init(_ answer: ProduceResponse.PartitionProduceResponse) {
+    fileprivate init(_ response: ProduceResponse.PartitionProduceResponse) {
         self.init(
-            error: ErrorCode(rawValue: answer.errorCode) ?? .requestTimedOut,
-            message: answer.errorMessage,
-            rejectedRecords: RecordErrors.rejectedRecords(in: answer)
+            error: ErrorCode(rawValue: response.errorCode) ?? .requestTimedOut,
+            message: response.errorMessage,
+            rejectedRecords: RecordErrors.rejectedRecords(in: response)
         )
-        baseOffset = answer.baseOffset
-        logAppendTime = answer.logAppendTimeMs
-        logStartOffset = answer.logStartOffset
-        if answer.currentLeader.leaderId >= 0 {
+        baseOffset = response.baseOffset
+        logAppendTime = response.logAppendTimeMs
+        logStartOffset = response.logStartOffset
+        if response.currentLeader.leaderId >= 0 {
             leader = KnownLeader(
-                id: answer.currentLeader.leaderId,
-                epoch: answer.currentLeader.leaderEpoch
+                id: response.currentLeader.leaderId,
+                epoch: response.currentLeader.leaderEpoch
             )
         }
     }

@@ -45,7 +45,7 @@ package final class ProduceHandler: CallbackHandler {
     package func begin(
         _ request: ProduceRequest,
         _ context: RequestContext,
-        _ answer: Answer<ProduceRequest>
+        _ response: HandlerResponse<ProduceRequest>
     ) {
         let loop = context.client.loop
         if context.access.isAudited, context.access.isUnrestricted {
@@ -54,9 +54,9 @@ package final class ProduceHandler: CallbackHandler {
         plan(on: loop).start(
             request,
             version: context.apiVersion,
-            isAdmitted: answer.pending.isAdmitted,
+            isAdmitted: response.pending.isAdmitted,
             of: self,
-            from: .client(context.client, answer)
+            from: .client(context.client, response)
         )
     }
 
@@ -82,7 +82,7 @@ package final class ProduceHandler: CallbackHandler {
 
 /// Who sent a produce, and waits for its response.
 enum ProduceSender {
-    case client(ClientConnection, Answer<ProduceRequest>)
+    case client(ClientConnection, HandlerResponse<ProduceRequest>)
     /// A node that passed it on; it is not passed on again.
     case node(UnsafeContinuation<ProduceResponse, Never>)
 
@@ -94,15 +94,15 @@ enum ProduceSender {
     func respond(to plan: AppendPlan, in cache: MetadataCache) {
         switch self {
         case .node(let continuation): continuation.resume(returning: plan.response(nil))
-        case .client(let client, let answer):
+        case .client(let client, let reply):
             if plan.request.acks != 0 {
                 var response = plan.response(ClientAddresses(for: client, in: cache))
-                if answer.version < 4 { response.translateErrors() }
-                answer.give(response)
+                if reply.version < 4 { response.translateErrors() }
+                reply.give(response)
             } else if let failure = plan.firstFailure {
-                answer.close(ConnectionEnd(reason: failure))
+                reply.close(ConnectionEnd(reason: failure))
             } else {
-                answer.give(nil)
+                reply.give(nil)
             }
         }
     }

@@ -28,7 +28,7 @@ package actor ProduceProxy: LoopActor {
     }
 
     enum Outcome: Sendable {
-        case answered(ProduceResponse)
+        case responded(ProduceResponse)
         case failed(ErrorCode, String)
     }
 
@@ -125,13 +125,13 @@ package actor ProduceProxy: LoopActor {
         metrics.bytes.increment(by: entry.payload.count)
         let left = max(0, entry.deadline - loop.clock.monotonicNanoseconds)
         do {
-            let answer = try await calls.call(
+            let response = try await calls.call(
                 node,
                 .forwardProduce,
                 entry.payload,
                 within: left + Self.grace
             )
-            return .answered(try ForwardedProduce.decodeAnswer(answer))
+            return .responded(try ForwardedProduce.decodeResponse(response))
         } catch let error as PeerCallError {
             metrics.failures.increment()
             return Self.outcome(of: error, node)
@@ -242,15 +242,15 @@ enum ForwardedProduce {
         _ request: ProduceRequest,
         version: Int16 = ForwardedProduce.version,
         of client: ForwardedClient? = nil
-    ) throws(EncodingProblem) -> ByteRope {
+    ) throws(EncodingError) -> ByteRope {
         try encode(message: request, version: version, of: client)
     }
 
     /// The version of a request that ``decodeRequest(_:)`` has accepted.
     static func version(of request: ByteSlice) -> Int16 { request.loadBigEndian(at: 0) }
 
-    static func encode(_ answer: ProduceResponse) throws(EncodingProblem) -> ByteSlice {
-        guard let whole = try encode(message: answer, version: version).joined() else {
+    static func encode(_ response: ProduceResponse) throws(EncodingError) -> ByteSlice {
+        guard let whole = try encode(message: response, version: version).joined() else {
             preconditionFailure("an answer to a produce in a file")
         }
         return whole
@@ -260,7 +260,7 @@ enum ForwardedProduce {
         message: some KafkaMessage,
         version: Int16,
         of client: ForwardedClient? = nil
-    ) throws(EncodingProblem) -> ByteRope {
+    ) throws(EncodingError) -> ByteRope {
         var writer = ByteWriter(capacity: 256)
         client?.write(to: &writer)
         writer.write(version)
@@ -272,7 +272,7 @@ enum ForwardedProduce {
         try decode(bytes)
     }
 
-    static func decodeAnswer(_ bytes: ByteSlice) throws(MalformedBytes) -> ProduceResponse {
+    static func decodeResponse(_ bytes: ByteSlice) throws(MalformedBytes) -> ProduceResponse {
         try decode(bytes)
     }
 

@@ -124,7 +124,7 @@ struct ShareStateServer: NodeCallHandler {
         let (stateEpoch, action) = request.changes[place]
         if stateEpoch > partition.log.shares.stateEpoch(of: group) ?? .min {
             do throws(ShareError) {
-                if action != .delete { try led.checkRoom(for: group) }
+                if action != .delete { try led.checkCapacity(for: group) }
                 let decided: ShareCommand.Action
                 switch action {
                 case .delete: decided = .delete
@@ -171,7 +171,7 @@ struct ShareStateServer: NodeCallHandler {
                 )
             }
         } catch {
-            throw ShareError(AppendProblem(proposing: error).code)
+            throw ShareError(AppendError(proposing: error).code)
         }
     }
 

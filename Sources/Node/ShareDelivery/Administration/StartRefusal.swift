@@ -39,5 +39,5 @@ struct StartRefusal {
     }
 
     /// `nil` once the coordinator has stopped asking.
-    func problem(at now: Int64) -> String? { now < expiry ? message : nil }
+    func failure(at now: Int64) -> String? { now < expiry ? message : nil }
 }

@@ -76,19 +76,19 @@ struct DeadLetterRound: ~Copyable {
 
     /// - Returns: What that has cost, in uncompressed bytes.
     private mutating func add(from data: DataBatch, _ decoder: RecordDecoder) -> Int {
-        var (cost, problem) = (CodecWorker.bytesPerJob, String?.none)
+        var (cost, failure) = (CodecWorker.bytesPerJob, String?.none)
         do {
             let records = try decoder.recordBytes(of: data.batch)
             let count = Self.soundRecords(of: data, in: records)
-            if count != data.batch.recordCount { problem = "its records are malformed" }
-            add(count, records: records, of: data, problem: problem)
+            if count != data.batch.recordCount { failure = "its records are malformed" }
+            add(count, records: records, of: data, failure: failure)
             cost = records.count
         } catch .decompressedTooLarge(let limit) {
-            problem = "it decompresses to more than \(limit) bytes"
+            failure = "it decompresses to more than \(limit) bytes"
         } catch {
-            problem = "it cannot be decompressed"
+            failure = "it cannot be decompressed"
         }
-        addAbsent(from: data, before: data.offsets.upperBound, problem: problem)
+        addAbsent(from: data, before: data.offsets.upperBound, failure: failure)
         return cost
     }
 
@@ -109,7 +109,7 @@ struct DeadLetterRound: ~Copyable {
         _ count: Int32,
         records: ByteSlice,
         of data: DataBatch,
-        problem: String?
+        failure: String?
     ) {
         records.withUnsafeBytes { raw in
             var walker = RecordWalker(raw)
@@ -119,7 +119,7 @@ struct DeadLetterRound: ~Copyable {
                 let offset = data.batch.offset(of: record).rawValue
                 guard let first = owed.first else { return }
                 if first.offsets.lowerBound > offset { continue }
-                addAbsent(from: data, before: offset, problem: problem)
+                addAbsent(from: data, before: offset, failure: failure)
                 guard var letter = next(before: data.offsets.upperBound) else { return }
                 guard letter.offset == offset else { continue }
                 if format.copies(letter.cause) {
@@ -174,12 +174,12 @@ struct DeadLetterRound: ~Copyable {
         }
     }
 
-    /// For offsets of the batch without a record; with a `problem`, it may hold them nevertheless.
-    private mutating func addAbsent(from data: DataBatch, before end: Int64, problem: String?) {
-        guard let problem else { return addMissing(before: end) }
+    /// For offsets of the batch without a record; with a `failure`, it may hold them nevertheless.
+    private mutating func addAbsent(from data: DataBatch, before end: Int64, failure: String?) {
+        guard let failure else { return addMissing(before: end) }
         while var letter = next(before: end) {
             (letter.note, letter.omission) = (
-                "; its batch cannot be read (\(problem))", .unreadable
+                "; its batch cannot be read (\(failure))", .unreadable
             )
             if let whereabouts = preserved[data.offsets.lowerBound] {
                 letter.note += whereabouts

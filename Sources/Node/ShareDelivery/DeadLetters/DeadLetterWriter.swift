@@ -36,7 +36,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     /// Why letters have not been written for a while.
-    var problem: String? {
+    var stallReason: String? {
         guard let failure,
             context.loop.clock.monotonicNanoseconds - failure.since > Self.reportedAfter
         else { return nil }
@@ -68,7 +68,9 @@ final class DeadLetterWriter: @unchecked Sendable {
                 CoverageMark.deadLettersRetried.hit()
                 failure = (failure?.since ?? context.loop.clock.monotonicNanoseconds, error)
                 // Each attempt may read and build a whole round.
-                await context.loop.sleep(nanoseconds: (problem == nil ? 1 : 5) * Self.retryInterval)
+                await context.loop.sleep(
+                    nanoseconds: (stallReason == nil ? 1 : 5) * Self.retryInterval
+                )
             }
         }
         (isWriting, failure) = (false, nil)

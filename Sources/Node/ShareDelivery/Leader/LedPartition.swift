@@ -44,7 +44,7 @@ final class LedPartition: @unchecked Sendable {
         return new
     }
 
-    func checkRoom(for group: String) throws(ShareError) {
+    func checkCapacity(for group: String) throws(ShareError) {
         let found = StartRefusal(
             of: group,
             in: partition.id,

@@ -34,8 +34,8 @@ final class ShareContext: @unchecked Sendable {
 
     var memory: MemoryShare { environment.stateMemory.shareDelivery }
 
-    var now: Moment {
-        Moment(
+    var now: ClockReading {
+        ClockReading(
             wall: environment.clusterClock.present,
             monotonic: loop.clock.monotonicNanoseconds / .milliseconds(1)
         )

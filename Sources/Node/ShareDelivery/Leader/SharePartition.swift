@@ -80,7 +80,7 @@ final class SharePartition: @unchecked Sendable {
 
     var isRetired: Bool { state == .retired }
     var window: RecordWindow { queue.window }
-    var deadLetterProblem: String? { deadLetters.problem }
+    var deadLetterFailure: String? { deadLetters.stallReason }
 
     /// The committed state; `nil` once this object no longer serves it.
     var progress: ShareProgress? {
@@ -312,7 +312,7 @@ final class SharePartition: @unchecked Sendable {
             self.proposalCount -= 1
             if case .failure(let error) = result {
                 self.retire()
-                return completion(ShareError(AppendProblem(proposing: error).code))
+                return completion(ShareError(AppendError(proposing: error).code))
             }
             self.committed(updates, proposedAt: start)
             completion(self.committedProgress == nil ? .notAcquired : nil)

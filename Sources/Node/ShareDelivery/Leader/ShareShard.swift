@@ -139,7 +139,7 @@ package actor ShareShard: LoopActor {
             // Leadership can end while `sample` waits; one more round then clears what it reported.
             let isLast = led.isEmpty
             for partition in sorted { partition.maintain() }
-            reportProblems()
+            reportIssues()
             await sample()
             if isLast, led.isEmpty { break }
             await loop.sleep(nanoseconds: Self.maintenanceInterval)
@@ -147,11 +147,11 @@ package actor ShareShard: LoopActor {
         isMaintaining = false
     }
 
-    private func reportProblems() {
+    private func reportIssues() {
         let (partitions, now) = (sorted, loop.clock.monotonicNanoseconds)
-        report("dead_letters", partitions.flatMap(\.active).compactMap(\.deadLetterProblem))
+        report("dead_letters", partitions.flatMap(\.active).compactMap(\.deadLetterFailure))
         report("share_state_full", partitions.flatMap(\.active).compactMap(\.stall))
-        let refusals = partitions.compactMap { $0.refusal?.problem(at: now) }
+        let refusals = partitions.compactMap { $0.refusal?.failure(at: now) }
         report("share_group_refused", refusals)
         guard let first = refusals.first else { return }
         refusalLog.limited { _ in
@@ -159,11 +159,11 @@ package actor ShareShard: LoopActor {
         }
     }
 
-    private func report(_ kind: String, _ problems: [String]) {
-        let others = problems.count > 1 ? " (and \(problems.count - 1) more)" : ""
+    private func report(_ kind: String, _ issues: [String]) {
+        let others = issues.count > 1 ? " (and \(issues.count - 1) more)" : ""
         context.environment.conditions.set(
             "\(kind).\(loop.index)",
-            to: problems.first.map {
+            to: issues.first.map {
                 NodeCondition(severity: .warning, kind: kind, message: $0 + others)
             }
         )

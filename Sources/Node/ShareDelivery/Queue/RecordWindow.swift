@@ -70,7 +70,7 @@ struct RecordWindow {
     /// No deliverable record has a lower offset.
     private var deliverableFrom = Int64.max
     /// No lock ends, and no delay, before these times.
-    private(set) var earliest = Moment(wall: .max, monotonic: .max)
+    private(set) var earliest = ClockReading(wall: .max, monotonic: .max)
     private(set) var count = 0
     private(set) var deliverableCount = 0
     private(set) var lockedCount = 0
@@ -201,9 +201,9 @@ struct RecordWindow {
     }
 
     /// Ends the delays that are over, and returns the places of the locks that are.
-    mutating func advance(to now: Moment) -> [Int] {
+    mutating func advance(to now: ClockReading) -> [Int] {
         guard now.wall >= earliest.wall || now.monotonic > earliest.monotonic else { return [] }
-        earliest = Moment(wall: .max, monotonic: .max)
+        earliest = ClockReading(wall: .max, monotonic: .max)
         var expired: [Int] = []
         for place in places {
             switch records[place].phase {

@@ -54,7 +54,7 @@ struct ShareQueue {
             && other.deliveryTimeHeader == configuration.deliveryTimeHeader
     }
 
-    func waiting(_ progress: ShareProgress, now: Moment) -> WaitingRecords {
+    func waiting(_ progress: ShareProgress, now: ClockReading) -> WaitingRecords {
         WaitingRecords(
             window: window,
             deferred: reader.deferred,
@@ -73,9 +73,13 @@ struct ShareQueue {
     }
 
     /// The offsets to read, below the log's `end`; `nil` if no read would help.
-    mutating func nextRead(_ progress: ShareProgress, end: Int64, now: Moment) -> Range<Int64>? {
+    mutating func nextRead(
+        _ progress: ShareProgress,
+        end: Int64,
+        now: ClockReading
+    ) -> Range<Int64>? {
         // The limits may have shrunk.
-        evictIfCrowded()
+        evictIfOverLimit()
         if !limits.isIdle, let offset = offsetToReread() {
             CoverageMark.shareBatchReread.hit()
             return offset..<reader.cursor
@@ -88,7 +92,7 @@ struct ShareQueue {
         _ excerpt: LogExcerpt,
         _ progress: ShareProgress,
         compactedEnd: Int64,
-        now: Moment
+        now: ClockReading
     ) {
         followClock(now)
         let compacted = min(progress.compactedBefore, compactedEnd)..<compactedEnd
@@ -110,7 +114,7 @@ struct ShareQueue {
         )
         let shown = excerpt.offsets.clamped(to: max(logStart, visibleStart)..<Int64.max)
         reader.admit(excerpt, in: shown, input, to: &window, &updates)
-        evictIfCrowded()
+        evictIfOverLimit()
         guard !limits.isIdle else { return }
         cache.insert(
             excerpt.batches.filter { window.hasRecord(in: $0.offsets) },
@@ -119,7 +123,7 @@ struct ShareQueue {
         )
     }
 
-    private mutating func evictIfCrowded() {
+    private mutating func evictIfOverLimit() {
         guard limits.defers, window.waitingCount > limits.waiting * 7 / 8 else { return }
         reader.evict(from: &window, downTo: limits.waiting / 2)
     }
@@ -177,7 +181,7 @@ struct ShareQueue {
     mutating func acquire(
         for owner: UInt32,
         _ limits: inout DeliveryLimits,
-        now: Moment
+        now: ClockReading
     ) -> Delivery {
         var delivery = Delivery()
         guard var next = window.firstDeliverable() else { return delivery }
@@ -248,7 +252,7 @@ struct ShareQueue {
     mutating func acknowledge(
         _ acknowledgements: [Acknowledgement],
         by owner: UInt32,
-        now: Moment
+        now: ClockReading
     ) throws(ShareError) {
         let found = window.places(of: acknowledgements.lazy.map(\.offsets))
         for (acknowledgement, places) in zip(acknowledgements, found) {
@@ -286,7 +290,7 @@ struct ShareQueue {
     }
 
     /// Milliseconds until ``advance(to:)`` may have something to do, or a deferred record is due.
-    func timeout(from now: Moment) -> Int64? {
+    func timeout(from now: ClockReading) -> Int64? {
         let wall = max(0, now.wall)
         guard window.waitingCount > 0 || !reader.deferred.isEmpty else {
             return window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : nil
@@ -298,7 +302,7 @@ struct ShareQueue {
     }
 
     /// Ends the locks and delays whose time is over.
-    mutating func advance(to now: Moment) {
+    mutating func advance(to now: ClockReading) {
         followClock(now)
         for place in window.advance(to: now) {
             CoverageMark.shareLockExpired.hit()
@@ -307,7 +311,7 @@ struct ShareQueue {
     }
 
     /// After a step back, the waiting records are read again, which corrects their due times.
-    private mutating func followClock(_ now: Moment) {
+    private mutating func followClock(_ now: ClockReading) {
         let lead = now.wall - now.monotonic
         clockLead = max(clockLead, lead)
         if lead < clockLead - Self.maxUnnoticedStep {
@@ -339,7 +343,7 @@ struct ShareQueue {
     mutating func takeUpdates() -> [ShareUpdate] { updates.take() }
 
     /// Takes in committed updates: its own, and those that settle dead letters.
-    mutating func committed(_ updates: [ShareUpdate], now: Moment) {
+    mutating func committed(_ updates: [ShareUpdate], now: ClockReading) {
         guard let first = updates.first, let last = updates.last else { return }
         for (update, places) in zip(updates, window.places(of: updates.lazy.map(\.offsets))) {
             for place in places where !window[place].isGone {
@@ -355,7 +359,7 @@ struct ShareQueue {
         }
         window.tidy()
         cache.removeSettled(in: first.offsets.lowerBound..<last.offsets.upperBound, of: window)
-        evictIfCrowded()
+        evictIfOverLimit()
         followClock(now)
     }
 

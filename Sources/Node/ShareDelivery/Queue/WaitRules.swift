@@ -2,7 +2,7 @@ import ClusterMetadata
 import Platform
 
 /// A reading of both clocks, in milliseconds: due times outlive a leader, and locks do not.
-struct Moment {
+struct ClockReading {
     /// The majority's clock, or the trusted time while that has jumped.
     var wall: Int64
     var monotonic: Int64

@@ -18,7 +18,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     /// By Raft group.
     private var holds: [UInt64: PartitionHold] = [:]
     /// Whether any group has queue settings, as of a version of the image.
-    private var queuesExist: (version: UInt64, answer: Bool)?
+    private var queuesExist: (version: UInt64, response: Bool)?
 
     private init(_ context: ShareContext, _ monitor: HoldMonitor) {
         self.context = context
@@ -104,12 +104,12 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let published = context.environment.published
         if case let version = published.version, queuesExist?.version != version {
             let image = published.current
-            let answer = image.configuredGroups.contains {
+            let response = image.configuredGroups.contains {
                 context.configurations.resolve($0, in: image).usesQueueSettings
             }
-            queuesExist = (version, answer)
+            queuesExist = (version, response)
         }
-        return queuesExist?.answer == true
+        return queuesExist?.response == true
     }
 
     // MARK: Events

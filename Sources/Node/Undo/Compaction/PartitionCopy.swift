@@ -118,8 +118,8 @@ final class PartitionCopy: @unchecked Sendable {
 
     /// The copy gives way wherever a produce would have to wait.
     private func checkSpace(on shard: isolated PartitionShard) throws(Delay) {
-        if let problem = shard.refusal(by: partition, isMarker: false, false) {
-            throw Delay(description: problem.message ?? "it takes no records")
+        if let failure = shard.refusal(by: partition, isMarker: false, false) {
+            throw Delay(description: failure.message ?? "it takes no records")
         }
         guard !shard.environment.budget.isExhausted else {
             throw Delay(description: "the node is short of memory; raise memory.bytes")

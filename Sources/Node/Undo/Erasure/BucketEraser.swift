@@ -183,7 +183,7 @@ actor BucketEraser: LoopActor {
     }
 
     private func reason(for object: ObjectName) async -> String {
-        if let problem = await points.problems().first { return problem }
+        if let failure = await points.issues().first { return failure }
         if object.incarnation != bucket.claim?.incarnation,
             (try? await bucket.ownership.confirm())?.isProvisional == true
         {

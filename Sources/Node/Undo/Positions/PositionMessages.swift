@@ -69,7 +69,7 @@ enum PositionRequest: Sendable {
 /// Layout, in the fields of the metadata: the properties in their order.
 struct PositionResponse: Sendable {
     let partition: Int32
-    var problem: MetadataProblem?
+    var failure: MetadataError?
     var acts: [GroupAct] = []
     var groups: [String] = []
     var undo = GroupUndo()
@@ -78,8 +78,8 @@ struct PositionResponse: Sendable {
 
     func write(to out: inout ByteWriter) {
         out.write(partition)
-        out.write((problem?.code ?? .none).rawValue)
-        out.write(text: problem?.message ?? "")
+        out.write((failure?.code ?? .none).rawValue)
+        out.write(text: failure?.message ?? "")
         out.write(list: acts) { out, act in
             out.write(text: act.id)
             out.write(clientText: act.group)
@@ -106,7 +106,7 @@ extension PositionResponse {
         partition = try reader.read()
         let code = ErrorCode(rawValue: try reader.read()) ?? .unknownServerError
         let message = try reader.readText()
-        problem = code == .none ? nil : MetadataProblem(code, message)
+        failure = code == .none ? nil : MetadataError(code, message)
         acts = try reader.readList(elementBytes: 21) { (reader) throws(MalformedBytes) in
             let (id, group) = (try reader.readText(), try reader.readClientText())
             let kind = Int(try reader.read(UInt8.self))

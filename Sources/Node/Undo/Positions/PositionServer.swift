@@ -93,7 +93,7 @@ struct PositionServer: NodeCallHandler {
         var response = PositionResponse(partition: leader.partition)
         response.acts = latest.reversed().map { GroupAct($0, in: leader.partition) }
         if latest.count < acts.count {
-            response.problem = .init(.messageTooLarge, "there are too many acts; name a group")
+            response.failure = .init(.messageTooLarge, "there are too many acts; name a group")
         }
         return response
     }
@@ -106,11 +106,11 @@ struct PositionServer: NodeCallHandler {
         -> PositionResponse?
     {
         let result = await leader.read { shard in
-            Result { () throws(MetadataProblem) in try shard.groupActs.plan(number, of: group) }
+            Result { () throws(MetadataError) in try shard.groupActs.plan(number, of: group) }
         }
         guard case .success(let plan) = result else {
-            guard case .failure(let problem) = result else { return nil }
-            return PositionResponse(partition: leader.partition, problem: problem)
+            guard case .failure(let failure) = result else { return nil }
+            return PositionResponse(partition: leader.partition, failure: failure)
         }
         var changes = plan.changes.map {
             GroupUndo.Change(
@@ -131,7 +131,7 @@ struct PositionServer: NodeCallHandler {
                     let message = "the leader of \(name) does not respond; try again"
                     return .init(
                         partition: leader.partition,
-                        problem: .init(summary.error, message)
+                        failure: .init(summary.error, message)
                     )
                 }
                 changes[place].current = summary.startOffset < 0 ? nil : summary.startOffset
@@ -165,7 +165,7 @@ struct PositionServer: NodeCallHandler {
             let response = await write(at: leader) {
                 $0.topicPositions.copyShares(states, of: group, for: act, token: $1, now: $2)
             }
-            guard let response, response.problem == nil else { return response }
+            guard let response, response.failure == nil else { return response }
         }
         return await write(at: leader) { shard, token, _ in
             shard.topicPositions.copy(act, as: name, token: token)
@@ -176,8 +176,8 @@ struct PositionServer: NodeCallHandler {
         at leader: Leader,
         _ body: CoordinatorRuntime<GroupDriver>.Request
     ) async -> PositionResponse? {
-        guard case .undo(let problem) = await leader.request(body) else { return nil }
-        return PositionResponse(partition: leader.partition, problem: problem)
+        guard case .undo(let failure) = await leader.request(body) else { return nil }
+        return PositionResponse(partition: leader.partition, failure: failure)
     }
 }
 

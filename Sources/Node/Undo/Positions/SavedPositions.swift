@@ -93,11 +93,11 @@ package struct SavedPositions: Sendable {
     }
 
     /// - Throws: If the act is gone, the group has members, or its coordinator does not respond.
-    func plan(_ act: GroupAct) async throws(MetadataProblem) -> GroupUndo {
+    func plan(_ act: GroupAct) async throws(MetadataError) -> GroupUndo {
         try await ask(.plan(group: act.group, number: act.number)).undo
     }
 
-    func undo(_ act: GroupAct, by principal: String?) async throws(MetadataProblem) {
+    func undo(_ act: GroupAct, by principal: String?) async throws(MetadataError) {
         let request = PositionRequest.undo(
             group: act.group,
             number: act.number,
@@ -106,7 +106,7 @@ package struct SavedPositions: Sendable {
         _ = try await ask(request, within: Self.undoTimeout)
     }
 
-    func purge(_ act: GroupAct) async throws(MetadataProblem) {
+    func purge(_ act: GroupAct) async throws(MetadataError) {
         _ = try await ask(.purge(group: act.group, number: act.number))
     }
 
@@ -131,14 +131,14 @@ package struct SavedPositions: Sendable {
     private func ask(
         _ request: PositionRequest,
         within timeout: Int64 = readTimeout
-    ) async throws(MetadataProblem) -> PositionResponse {
+    ) async throws(MetadataError) -> PositionResponse {
         guard let response = await send(request, within: timeout).responses.first else {
-            throw MetadataProblem(
+            throw MetadataError(
                 .coordinatorNotAvailable,
                 "the group's coordinator does not respond; see chronik undo list, and try again"
             )
         }
-        if let problem = response.problem { throw problem }
+        if let failure = response.failure { throw failure }
         return response
     }
 
@@ -157,9 +157,9 @@ package struct SavedPositions: Sendable {
             await send(request, to: $0, within: timeout)
         }
         let responses = Dictionary(all.joined().map { ($0.partition, $0) }) {
-            $0.problem == nil ? $0 : $1
+            $0.failure == nil ? $0 : $1
         }
-        let isComplete = wanted.allSatisfy { responses[$0].map { $0.problem == nil } ?? false }
+        let isComplete = wanted.allSatisfy { responses[$0].map { $0.failure == nil } ?? false }
         return (wanted.compactMap { responses[$0] }, isComplete)
     }
 

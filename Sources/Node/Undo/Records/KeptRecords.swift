@@ -127,15 +127,15 @@ package struct KeptRecords: NodeCallHandler {
     package func serve(_ call: NodeCall) async -> ByteSlice? {
         guard let (acts, groups) = try? Self.decode(call.payload) else { return nil }
         // All at once, so that the reveals share their syncs.
-        let answers = groups.map { group in
+        let responses = groups.map { group in
             let shard = cluster.shards[Placement.loop(of: group, of: cluster.shards.count)]
             return Task(executorPreference: shard.loop) {
-                await Self.answer(for: group, revealing: acts, on: shard)
+                await Self.respond(for: group, revealing: acts, on: shard)
             }
         }
         var out = ByteWriter(capacity: 64 * groups.count)
-        for answer in answers {
-            let partition = await answer.value
+        for response in responses {
+            let partition = await response.value
             out.write(flag: partition != nil)
             partition?.write(to: &out)
         }
@@ -154,7 +154,7 @@ package struct KeptRecords: NodeCallHandler {
         return (acts, groups)
     }
 
-    private static func answer(
+    private static func respond(
         for group: UInt64,
         revealing acts: [Int64],
         on shard: isolated PartitionShard

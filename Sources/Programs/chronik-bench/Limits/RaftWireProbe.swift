@@ -125,14 +125,14 @@ struct RaftWireProbe: Sendable {
             var count = 0
         }
         let request = PeerFrame.messages([append(1, bytes: 100)])
-        let answer = response(1)
+        let reply = response(1)
         let state = Mutex(State())
         await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
             let ask = { @Sendable in
                 state.withLock { $0.sentAt = clock.monotonicNanoseconds }
                 one.transport.send(request, to: two.id)
             }
-            two.handle { _ in two.transport.send(answer, to: one.id) }
+            two.handle { _ in two.transport.send(reply, to: one.id) }
             one.handle { _ in
                 let count = state.withLock { state in
                     let time = clock.monotonicNanoseconds - state.sentAt
@@ -158,29 +158,29 @@ struct RaftWireProbe: Sendable {
         let quarter = window / 4
         let messages = frame.messageCount * quarter
         let arrived = Mutex(0)
-        let answer = response(1)
+        let reply = response(1)
         let began = clock.monotonicNanoseconds
         let end = began + seconds
         two.handle { count in
-            let answers = arrived.withLock {
+            let responses = arrived.withLock {
                 $0 += count
                 return $0 / messages - ($0 - count) / messages
             }
-            for _ in 0..<answers { two.transport.send(answer, to: one.id) }
+            for _ in 0..<responses { two.transport.send(reply, to: one.id) }
         }
-        let unanswered = Mutex(0)
+        let outstanding = Mutex(0)
         await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
             let sendQuarter = { @Sendable in
                 for _ in 0..<quarter { one.transport.send(frame, to: two.id) }
-                unanswered.withLock { $0 += 1 }
+                outstanding.withLock { $0 += 1 }
             }
-            one.handle { answers in
-                let left = unanswered.withLock {
-                    $0 -= answers
+            one.handle { responses in
+                let left = outstanding.withLock {
+                    $0 -= responses
                     return $0
                 }
                 if clock.monotonicNanoseconds < end {
-                    for _ in 0..<answers { sendQuarter() }
+                    for _ in 0..<responses { sendQuarter() }
                 } else if left == 0 {
                     done.resume()
                 }
@@ -193,22 +193,22 @@ struct RaftWireProbe: Sendable {
 
     /// What one of a thousand heartbeats of one frame takes on the wire.
     private static func heartbeatBytes(_ one: Side, _ two: Side) async -> Double? {
-        let beats = (0..<UInt64(1_000)).map { group in
-            let beat = Message.Heartbeat(commit: LogIndex(1_000_000 + group), round: 7)
+        let heartbeats = (0..<UInt64(1_000)).map { group in
+            let heartbeat = Message.Heartbeat(commit: LogIndex(1_000_000 + group), round: 7)
             return GroupMessage(
                 group: 10_000 + group,
                 message: Message(
                     from: one.id,
                     to: two.id,
                     term: Term(3 + group % 4),
-                    body: .heartbeat(beat)
+                    body: .heartbeat(heartbeat)
                 )
             )
         }
         guard let before = two.messageBytes else { return nil }
         await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
             two.handle { _ in done.resume() }
-            one.transport.send(.messages(beats), to: two.id)
+            one.transport.send(.messages(heartbeats), to: two.id)
         }
         two.handle { _ in }
         return two.messageBytes.map { ($0 - before) / 1_000 }

@@ -123,7 +123,7 @@ private final class GRPCEnd: RaftWireEnd {
         let service = RaftService(
             identity: identity,
             handler: NoReplicas(),
-            answers: CallAnswers(over: streams),
+            responses: CallResponses(over: streams),
             delegate: delegate,
             loops: [loop]
         )

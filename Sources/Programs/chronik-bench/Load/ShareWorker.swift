@@ -56,14 +56,14 @@ actor ShareWorker: LoopActor {
         var tally = Tally()
         guard let consumer else { return tally }
         let limit = ShareConsumer.Limit(records: settings.maxRecords, isStrict: false)
-        let patience = max(settings.retryTimeout, .seconds(5))
+        let timeout = max(settings.retryTimeout, .seconds(5))
         do throws(ClientError) {
             while progress.isUnfinished(at: now) {
                 let start = now
                 let deliveries = try await consumer.poll(limit, wait: Self.wait)
                 tally.requests += 1
                 guard !deliveries.isEmpty else {
-                    guard now - progress.lastDelivery > patience else { continue }
+                    guard now - progress.lastDelivery > timeout else { continue }
                     throw .refused(.requestTimedOut, "the remaining records")
                 }
                 tally.latency.record(now - start)

@@ -94,8 +94,8 @@ final class MetadataClient {
         resource.configs = [change]
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        let answer = try await connection.call(request)
-        guard let outcome = answer.responses.first else {
+        let response = try await connection.call(request)
+        guard let outcome = response.responses.first else {
             throw .malformedResponse("IncrementalAlterConfigs without the topic asked for")
         }
         try ClientError.check(outcome.errorCode, "IncrementalAlterConfigs")

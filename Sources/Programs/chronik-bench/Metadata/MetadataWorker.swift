@@ -91,9 +91,9 @@ struct MetadataTally: Sendable {
     var writes: Int { Int(latency.count) }
 
     /// A request was answered; only those that were granted count as writes.
-    mutating func count(_ nanoseconds: Int64, _ problem: String?) {
-        if let problem {
-            errors[problem, default: 0] += 1
+    mutating func count(_ nanoseconds: Int64, _ failure: String?) {
+        if let failure {
+            errors[failure, default: 0] += 1
         } else {
             latency.record(nanoseconds)
         }

@@ -69,7 +69,7 @@ extension RaftRuntimeRun.Idle {
             ("core_percent_per_node", .number(nodeCorePercent)),
             ("frames_per_second", .number(framesPerSecond)),
             ("bytes_per_second", .number(bytesPerSecond)),
-            ("awake_replicas", .integer(awake)),
+            ("awake_replicas", .integer(active)),
         ])
     }
 
@@ -81,7 +81,7 @@ extension RaftRuntimeRun.Idle {
           \(Decimals.text(framesPerSecond, 1)) frames/s and \
         \(Decimals.text(bytesPerSecond, 0)) bytes/s between all nodes
           leaders after \(Decimals.text(electionSeconds, 2)) s, silence after another \
-        \(Decimals.text(silenceSeconds, 2)) s, \(awake) replicas awake at the end
+        \(Decimals.text(silenceSeconds, 2)) s, \(active) replicas awake at the end
 
         """
     }

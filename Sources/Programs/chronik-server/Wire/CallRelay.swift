@@ -35,11 +35,11 @@ enum CallRelay {
         on loop: EventLoop
     ) async {
         let block = ByteStorage(capacity: blockBytes)
-        let room = UnsafeMutableRawBufferPointer(start: block.start, count: block.capacity)
+        let freeSpace = UnsafeMutableRawBufferPointer(start: block.start, count: block.capacity)
         do {
             if !first.isEmpty { try await sink.write(ByteRope(first)) }
             while true {
-                let count = try await source.read(into: room)
+                let count = try await source.read(into: freeSpace)
                 if count == 0 { break }
                 try await sink.write(ByteRope(block.slice(0..<count)))
                 // Between fast peers neither socket waits, and the loop has other work.

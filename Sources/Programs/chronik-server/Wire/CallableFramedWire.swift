@@ -11,36 +11,36 @@ final class CallableFramedWire: ClusterWire {
     private let settings: WireSettings
     private let security: CallSecurity?
     private let frames: FramedWire
-    private let answers: CallAnswers
-    private let door = Mutex<CallDoor?>(nil)
+    private let responses: CallResponses
+    private let listener = Mutex<CallListener?>(nil)
 
     init(_ settings: WireSettings, security: CallSecurity? = nil) {
         self.settings = settings
         self.security = security
         frames = FramedWire(settings, secret: security?.secret)
-        answers = CallAnswers(over: frames.transport)
+        responses = CallResponses(over: frames.transport)
     }
 
-    var transport: any RaftTransport { answers }
+    var transport: any RaftTransport { responses }
 
     func setPeers(_ addresses: [ReplicaID: SocketAddress]) { frames.setPeers(addresses) }
 
     func setDirectories(_ directories: [ReplicaID: String]) { frames.setDirectories(directories) }
 
     func start(_ node: ClusterNode, delegate: any RaftTransportDelegate) throws {
-        let door = CallDoor(
+        let listener = CallListener(
             settings,
-            answers: answers,
+            responses: responses,
             node: node,
             delegate: delegate,
             security: security
         )
-        self.door.withLock { $0 = door }
-        try frames.start(delegate: delegate) { door.enter($0, read: $1) }
+        self.listener.withLock { $0 = listener }
+        try frames.start(delegate: delegate) { listener.enter($0, read: $1) }
     }
 
     func stop() async {
         await frames.stop()
-        await door.withLock { $0 }?.close()
+        await listener.withLock { $0 }?.close()
     }
 }

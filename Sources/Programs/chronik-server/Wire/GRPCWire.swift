@@ -14,7 +14,7 @@ import TLS
 /// listens itself.
 final class GRPCWire: ClusterWire {
     private struct Running {
-        let door: CallDoor
+        let calls: CallListener
         let listener: Listener?
     }
 
@@ -23,7 +23,7 @@ final class GRPCWire: ClusterWire {
     private let settings: WireSettings
     private let security: CallSecurity?
     private let streams: GRPCTransport
-    private let answers: CallAnswers
+    private let responses: CallResponses
     private let running = Mutex<Running?>(nil)
 
     init(_ settings: WireSettings, security: CallSecurity? = nil) {
@@ -53,35 +53,35 @@ final class GRPCWire: ClusterWire {
                 )
             }
         }
-        answers = CallAnswers(over: streams)
+        responses = CallResponses(over: streams)
     }
 
-    var transport: any RaftTransport { answers }
+    var transport: any RaftTransport { responses }
 
     func setPeers(_ addresses: [ReplicaID: SocketAddress]) { streams.setPeers(addresses) }
 
-    // Of two processes under one id the later counts; see `NodeLives`.
+    // Of two processes under one id the later counts; see `NodeIncarnations`.
     func setDirectories(_ directories: [ReplicaID: String]) {}
 
     func start(_ node: ClusterNode, delegate: any RaftTransportDelegate) throws {
         try GRPCLibrary.load()
         let loop = settings.platform.loops[0]
-        let door = CallDoor(
+        let calls = CallListener(
             settings,
-            answers: answers,
+            responses: responses,
             node: node,
             delegate: delegate,
             security: security,
             onArrival: { [streams] in streams.peerIsAlive($0) }
         )
         let listener = security?.files == nil ? try loop.listen(settings.listen) : nil
-        if listener == nil { try door.listen(on: settings.listen) }
-        running.withLock { $0 = Running(door: door, listener: listener) }
+        if listener == nil { try calls.listen(on: settings.listen) }
+        running.withLock { $0 = Running(calls: calls, listener: listener) }
         streams.start(delegate: delegate)
         guard let listener else { return }
         let strangers = LogLimiter(every: .seconds(10), clock: settings.platform.clock)
         Task.immediate(executorPreference: loop) {
-            await listener.acceptAll(on: loop, log: Self.log, strangers) { door.enter($0) }
+            await listener.acceptAll(on: loop, log: Self.log, strangers) { calls.enter($0) }
         }
     }
 
@@ -92,7 +92,7 @@ final class GRPCWire: ClusterWire {
         }
         guard let running else { return }
         settings.platform.loops[0].execute { running.listener?.close() }
-        await running.door.close()
+        await running.calls.close()
         let streams = streams
         let worker = settings.platform.makeWorker(name: "grpc-streams")
         await worker.run { streams.stop() }

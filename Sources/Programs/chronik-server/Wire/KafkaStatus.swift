@@ -19,9 +19,9 @@ extension RaftCallError {
     /// | damaged or invalid | INVALID_ARGUMENT |
     /// | out of order, fenced, not possible now | FAILED_PRECONDITION |
     /// | not supported | UNIMPLEMENTED |
-    init(_ problem: MetadataProblem, leader: ReplicaID?) {
-        let text = "\(problem.code.name): \(problem.message)"
-        switch problem.code {
+    init(_ failure: MetadataError, leader: ReplicaID?) {
+        let text = "\(failure.code.name): \(failure.message)"
+        switch failure.code {
         case .notLeaderOrFollower, .notController: self = .raft(.notLeader(leader: leader))
         case .requestTimedOut, .notEnoughReplicasAfterAppend: self = .raft(.outcomeUnknown)
         case .messageTooLarge, .recordListTooLarge: self = .tooLarge(text)

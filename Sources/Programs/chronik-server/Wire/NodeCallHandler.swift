@@ -72,13 +72,13 @@ final class NodeCallHandler: RaftServiceHandler {
         try checkCallersAreKnown()
         let place = node.image.groups[group]
         let written: ClusterNode.Written
-        do throws(MetadataProblem) {
+        do throws(MetadataError) {
             if group == 0 {
                 written = try await node.decide(payload)
             } else if let place {
                 written = try await node.append(payload, to: place)
             } else {
-                throw MetadataProblem(.unknownTopicOrPartition, "no partition has group \(group)")
+                throw MetadataError(.unknownTopicOrPartition, "no partition has group \(group)")
             }
         } catch {
             let leader: ReplicaID? =
@@ -88,7 +88,7 @@ final class NodeCallHandler: RaftServiceHandler {
         var response = ForwardWriteResponse()
         response.index = written.index.rawValue
         response.term = written.term.rawValue
-        response.answer = written.answer
+        response.response = written.response
         return response
     }
 
@@ -100,7 +100,7 @@ final class NodeCallHandler: RaftServiceHandler {
         switch request.consistency {
         case .local: view = await node.localView()
         case .linearizable:
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 view = try await node.linearizableView()
             } catch {
                 throw RaftCallError(error, leader: nil)

@@ -120,10 +120,10 @@ final class AdminLocator {
     private func addresses(of brokers: [SocketAddress]) -> [String] {
         let keys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
         let sendsCredentials = keys.contains { options[$0] != nil }
-        let silent: TargetCluster.AdminPort = target.adminPorts.isEmpty ? .unknown : .disabled
+        let unresponsive: TargetCluster.AdminPort = target.adminPorts.isEmpty ? .unknown : .disabled
         let all: [String] = brokers.flatMap {
             AdminEndpoint.addresses(
-                of: target.adminPorts[$0] ?? silent,
+                of: target.adminPorts[$0] ?? unresponsive,
                 at: $0,
                 sendsCredentials: sendsCredentials
             )

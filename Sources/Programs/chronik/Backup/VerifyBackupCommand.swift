@@ -20,7 +20,7 @@ struct VerifyBackupCommand: Command {
         let admin = try AdminClient(context)
         let id = try await chosenPoint(context, admin)
         var (objects, bytes): (Int64, Int64) = (0, 0)
-        var problems: [AdminDocument] = []
+        var defects: [AdminDocument] = []
         var next: Int64? = 0
         while let position = next {
             if context.interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
@@ -31,9 +31,9 @@ struct VerifyBackupCommand: Command {
             objects &+= try step.integer("objects")
             bytes &+= try step.integer("bytes")
             next = step.json["next"]?.integerValue
-            for problem in try step.list("problems") {
-                problems.append(problem)
-                context.output.note(try describe(problem))
+            for defect in try step.list("problems") {
+                defects.append(defect)
+                context.output.note(try describe(defect))
             }
             guard let point = step.json["point"], let total = point["bytes"]?.integerValue else {
                 continue
@@ -41,12 +41,12 @@ struct VerifyBackupCommand: Command {
             showProgress(from: before, to: bytes, of: total, context.output)
             if next == nil { try noteOmissions(of: AdminDocument(point), context.output) }
         }
-        let found = Cell(text: "\(problems.count)", json: .array(problems.map(\.json)))
+        let found = Cell(text: "\(defects.count)", json: .array(defects.map(\.json)))
         let row: [Cell] = [.text(id), .integer(objects), .size(bytes), found]
         context.output.print(Table(["id", "objects", "size", "problems"], rows: [row]))
-        guard problems.isEmpty else {
+        guard defects.isEmpty else {
             throw CommandError(
-                "recovery point \(id) has \(counted(problems.count, "missing or damaged object"))",
+                "recovery point \(id) has \(counted(defects.count, "missing or damaged object"))",
                 remedy: "take a new one with `chronik backup create`"
             )
         }
@@ -95,12 +95,12 @@ struct VerifyBackupCommand: Command {
         }
     }
 
-    private static func describe(_ problem: AdminDocument) throws -> String {
-        let records: [String] = try problem.list("records").map {
+    private static func describe(_ defect: AdminDocument) throws -> String {
+        let records: [String] = try defect.list("records").map {
             let (start, end) = (try $0.integer("start_offset"), try $0.integer("end_offset"))
             return
                 "\(try $0.text("topic"))-\(try $0.integer("partition")) offsets \(start) to \(end &- 1)"
         }
-        return try problem.text("error") + (records.isEmpty ? "" : " (\(abridged(records)))")
+        return try defect.text("error") + (records.isEmpty ? "" : " (\(abridged(records)))")
     }
 }

@@ -30,9 +30,9 @@ struct HealthCommand: Command {
             guard let grouped else { return details.text }
             var head = details
             head.tables = []
-            let problems = grouped["problems"]?.arrayValue ?? []
-            let unlisted = (grouped["problem_count"]?.integerValue ?? 0) - Int64(problems.count)
-            var blocks = [head.text] + problems.map { Self.text(of: $0, as: "problem") }
+            let issues = grouped["problems"]?.arrayValue ?? []
+            let unlisted = (grouped["problem_count"]?.integerValue ?? 0) - Int64(issues.count)
+            var blocks = [head.text] + issues.map { Self.text(of: $0, as: "problem") }
             if unlisted > 0 { blocks.append("and \(counted(unlisted, "more problem"))\n") }
             blocks += (grouped["warnings"]?.arrayValue ?? []).map {
                 Self.text(of: $0, as: "warning")

@@ -89,10 +89,10 @@ enum DevCommand: Command {
         } catch {
             failure = error
         }
-        let problems = await cluster.stop()
+        let errors = await cluster.stop()
         try directory.removeIfTemporary()
         if let failure { throw failure }
-        guard problems.isEmpty else { throw CommandError(problems.joined(separator: "; ")) }
+        guard errors.isEmpty else { throw CommandError(errors.joined(separator: "; ")) }
     }
 
     /// A port that nobody asked for must not keep a second cluster from starting.

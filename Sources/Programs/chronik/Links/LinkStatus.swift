@@ -38,7 +38,7 @@ enum LinkStatus: Command {
         let client = try LinkClient(context)
         let milliseconds = context.arguments[wait]
         func isCaughtUp(_ link: LinkView) -> Bool {
-            link.problems.isEmpty && (link.state != "active" || link.lastSync != nil)
+            link.issues.isEmpty && (link.state != "active" || link.lastSync != nil)
                 && (try? client.selectedTopics(of: link))?.allSatisfy {
                     $0.isPromoted || $0.lag == 0
                 } == true
@@ -53,7 +53,7 @@ enum LinkStatus: Command {
             details.tables.append(("partitions", table(of: topics.flatMap(\.partitions))))
         }
         context.output.print(Differences(in: link.json).below(details))
-        if topics.contains(where: { $0.state == "failed" }) || !link.problems.isEmpty {
+        if topics.contains(where: { $0.state == "failed" }) || !link.issues.isEmpty {
             throw CommandError(nil)
         }
         if milliseconds != nil, !isCaughtUp(link) {
@@ -85,7 +85,7 @@ enum LinkStatus: Command {
                 "last_contact": .time(milliseconds: link.json["last_contact_ms"]?.integerValue),
             ],
             tables: [
-                "problems": Table(["problem"], rows: link.problems.map { [.text($0)] }),
+                "problems": Table(["problem"], rows: link.issues.map { [.text($0)] }),
                 "topics": Table(["topic", "state", "partitions", "lag", "error"], rows: rows),
             ]
         )

@@ -43,7 +43,7 @@ struct LinkView {
     let state: String
     let sourceClusterID: String
     let bootstrap: [String]
-    let problems: [String]
+    let issues: [String]
     let topics: [Topic]
     let json: JSONValue
 
@@ -51,7 +51,7 @@ struct LinkView {
         json = document.json
         (name, state) = (try document.text("name"), try document.text("state"))
         sourceClusterID = try document.text("source_cluster_id")
-        (bootstrap, problems) = (try document.texts("bootstrap"), try document.texts("problems"))
+        (bootstrap, issues) = (try document.texts("bootstrap"), try document.texts("problems"))
         topics = try document.list("topics").map {
             Topic(
                 name: try $0.text("name"),

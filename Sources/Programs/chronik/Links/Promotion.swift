@@ -114,7 +114,7 @@ final class Promotion {
                 "It will wait until this has ended: \(review.obstacles.joined(separator: "; "))"
             )
         }
-        for warning in differences.isCompared ? link.problems : review.warnings
+        for warning in differences.isCompared ? link.issues : review.warnings
         where !differences.all.contains(where: { warning.hasPrefix($0.detail) }) {
             context.output.warn(warning)
         }
@@ -265,7 +265,7 @@ final class Promotion {
         }
         let states = left.map { "\($0.name) (\($0.error ?? $0.state))" }
         throw CommandError(
-            (["not promoted: \(abridged(states))"] + last.problems).joined(separator: "; ")
+            (["not promoted: \(abridged(states))"] + last.issues).joined(separator: "; ")
         )
     }
 

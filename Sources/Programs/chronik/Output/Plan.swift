@@ -55,9 +55,9 @@ struct Plan: Printable {
         output.writeError("Proceed? [y/N] ")
         // Off the loop, which must stay free to take Ctrl-C.
         let worker = context.platform.makeWorker(name: "prompt")
-        let answer = await worker.run { output.terminal.readLine() }
+        let response = await worker.run { output.terminal.readLine() }
         worker.stop()
-        guard ["y", "yes"].contains(answer?.trimmed.lowercased()) else {
+        guard ["y", "yes"].contains(response?.trimmed.lowercased()) else {
             throw CommandError("nothing was changed: the plan was not confirmed")
         }
         return true

@@ -81,8 +81,8 @@ final class RegistryClient {
             do {
                 return try await sendOnce(method, path, query, body, onlyReads || method == .get)
             } catch {
-                let isSilent = CommandError(error).exitCode == .unavailable
-                guard method != .delete, isSilent || (error as? Refusal)?.isTransient == true
+                let isUnresponsive = CommandError(error).exitCode == .unavailable
+                guard method != .delete, isUnresponsive || (error as? Refusal)?.isTransient == true
                 else { throw error }
                 endpoints.append(endpoints.removeFirst())
                 untried -= 1

@@ -117,9 +117,9 @@ struct RaftLog {
         guard range.upperBound > stored.upperBound,
             stored.lowerBound + entries.count == stored.upperBound
         else { return entries }
-        let room = maxBytes - entries.byteCount
-        let rest = tail.entries(in: stored.upperBound..<range.upperBound, maxBytes: room)
-        if let next = rest.first, next.byteCount <= room { entries.append(contentsOf: rest) }
+        let freeSpace = maxBytes - entries.byteCount
+        let rest = tail.entries(in: stored.upperBound..<range.upperBound, maxBytes: freeSpace)
+        if let next = rest.first, next.byteCount <= freeSpace { entries.append(contentsOf: rest) }
         return entries
     }
 
@@ -198,10 +198,10 @@ struct RaftLog {
     mutating func takeCommitted(unpersisted: Bool, maxBytes: Int) -> [RaftEntry] {
         guard hasCommitted(unpersisted: unpersisted, maxBytes: maxBytes) else { return [] }
         let range = (applying + 1)..<(applicable(unpersisted: unpersisted) + 1)
-        let room = maxBytes - applyingBytesTotal
+        let freeSpace = maxBytes - applyingBytesTotal
         let entries: [RaftEntry]
         do {
-            entries = try self.entries(in: range, maxBytes: room)
+            entries = try self.entries(in: range, maxBytes: freeSpace)
         } catch .temporarilyUnavailable {
             waitsForReader = true
             return []

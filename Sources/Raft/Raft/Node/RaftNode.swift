@@ -38,7 +38,7 @@ public struct RaftNode: ~Copyable {
     var ballots = Ballots()
 
     /// The tick until which it keeps what it may have promised to a leader's lease before a restart.
-    var promisedUntil: UInt64 = 0
+    var leaseExpiry: UInt64 = 0
 
     /// See `init(…, abstainUntil:)`.
     var abstainUntil: LogIndex?
@@ -158,7 +158,7 @@ public struct RaftNode: ~Copyable {
         abstainersChoice = AbstainersChoice(other: other)
         self.earlierEnd = earlierEnd
         if configuration.readMode == .lease && hardState.term > .zero {
-            promisedUntil = UInt64(configuration.electionTicks)
+            leaseExpiry = UInt64(configuration.electionTicks)
         }
         generator = SeededGenerator(seed: configuration.randomSeed)
         handedHardState = HardState(

@@ -98,7 +98,7 @@ extension RaftNode {
     }
 
     /// Decides on a request for a vote (3.4, 3.6.1) or a pre-vote (9.6).
-    mutating func answer(_ request: Message.VoteRequest, of message: Message, isPreVote: Bool) {
+    mutating func respond(_ request: Message.VoteRequest, of message: Message, isPreVote: Bool) {
         // Learners answer too: the candidate's membership may be newer than ours (4.2.1).
         let isFree =
             vote == message.from || (vote == nil && leader == nil)
@@ -151,7 +151,7 @@ extension RaftNode {
 
     /// Whether it has heard from a leader so recently that it ignores candidates (9.6, 4.2.3).
     var hasLeaderLease: Bool {
-        if tickCount < promisedUntil { return true }
+        if tickCount < leaseExpiry { return true }
         return configuration.checkQuorum && leader != nil
             && electionElapsed < configuration.electionTicks
     }

@@ -51,7 +51,7 @@ extension RaftNode {
         let hasLease =
             configuration.readMode == .lease && transferee == nil && reads.hasLease(at: tickCount)
         if isAlone || hasLease {
-            answer(read)
+            respond(read)
             return
         }
         if !reads.isRoundOpen {
@@ -66,15 +66,15 @@ extension RaftNode {
     mutating func confirmReads() {
         let current = reads.currentRound
         let confirmed = membership.committedIndex { voter in
-            LogIndex(voter == id ? current : progress.of(voter)?.answeredRound ?? 0)
+            LogIndex(voter == id ? current : progress.of(voter)?.acknowledgedRound ?? 0)
         }
         guard confirmed > .zero, confirmed != .max else { return }
         let margin = max(1, configuration.electionTicks / 10)
         let ticks = UInt64(configuration.electionTicks - margin)
-        for read in reads.confirm(confirmed.rawValue, leaseTicks: ticks) { answer(read) }
+        for read in reads.confirm(confirmed.rawValue, leaseTicks: ticks) { respond(read) }
     }
 
-    private mutating func answer(_ read: ReadQueue.Read) {
+    private mutating func respond(_ read: ReadQueue.Read) {
         if let follower = read.follower, follower != id {
             send(.readIndexResponse(index: read.index, context: read.context), to: follower)
         } else {

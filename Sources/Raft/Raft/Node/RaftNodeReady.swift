@@ -45,12 +45,12 @@ extension RaftNode {
             snapshotIndex = ready.snapshot?.metadata.index
         }
         if hasCommitted { ready.committedEntries = takeCommitted() }
-        let hasPromised = handOverState(to: &ready)
+        let hasVotedOrAcknowledged = handOverState(to: &ready)
         if !messages.isEmpty { swap(&ready.messages, &messages) }
         if !persistedMessages.isEmpty { swap(&ready.persistedMessages, &persistedMessages) }
         if !readStates.isEmpty { swap(&ready.readStates, &readStates) }
         reads.closeRound()
-        ready.mustSync = hasPromised || lastEntry != nil || snapshotIndex != nil
+        ready.mustSync = hasVotedOrAcknowledged || lastEntry != nil || snapshotIndex != nil
         // Nothing waits for a mere commit index to be durable.
         guard ready.mustSync else { return }
         log.wrote(

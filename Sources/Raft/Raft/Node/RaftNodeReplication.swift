@@ -11,7 +11,7 @@ extension RaftNode {
                 throw .malformed("acknowledges \(response.index), last is \(log.lastIndex)")
             }
             if let rejection = response.rejection {
-                retreat(place, rejected: response.index, hint: rejection)
+                stepDown(place, rejected: response.index, hint: rejection)
             } else {
                 advance(place, to: response.index)
             }
@@ -29,7 +29,7 @@ extension RaftNode {
     }
 
     /// The follower's log does not match there: find where it does.
-    private mutating func retreat(
+    private mutating func stepDown(
         _ place: Int,
         rejected: LogIndex,
         hint: Message.Rejection
@@ -89,8 +89,8 @@ extension RaftNode {
         if progress[place].match < log.lastIndex || progress[place].state == .probe {
             sendAppend(to: place, evenIfEmpty: true)
         }
-        if round > progress[place].answeredRound {
-            progress[place].answeredRound = round
+        if round > progress[place].acknowledgedRound {
+            progress[place].acknowledgedRound = round
             confirmReads()
         }
     }

@@ -19,12 +19,12 @@ extension RaftNode {
         if message.term > term {
             guard adoptTerm(of: message) else { return }
         } else if message.term < term {
-            answerStale(message)
+            respondToStaleTerm(message)
             return
         }
         switch message.body {
-        case .vote(let request): answer(request, of: message, isPreVote: false)
-        case .preVote(let request): answer(request, of: message, isPreVote: true)
+        case .vote(let request): respond(request, of: message, isPreVote: false)
+        case .preVote(let request): respond(request, of: message, isPreVote: true)
         case .voteResponse(let granted, let commit):
             guard role == .candidate else { break }
             record(Ballots.Vote(granted: granted, commit: commit), of: message.from)
@@ -103,7 +103,7 @@ extension RaftNode {
     }
 
     /// Tells a sender of an earlier term what it has missed, where that can matter.
-    private mutating func answerStale(_ message: Message) {
+    private mutating func respondToStaleTerm(_ message: Message) {
         switch message.body {
         case .append, .heartbeat:
             // With check-quorum a replica in a higher term cannot get through by campaigning: the

@@ -22,7 +22,10 @@ public struct PeerStatus: Sendable, Equatable {
     /// Heard from in the last one or two election timeouts.
     ///
     /// Right after a check of the quorum, `isRecentlyActive` holds for nobody.
-    public var isHeard: Bool { isRecentlyActive || wasRecentlyActive }
+    public var isResponsive: Bool { isRecentlyActive || wasRecentlyActive }
+
+    /// The released name of ``isResponsive``.
+    public var isHeard: Bool { isResponsive }
 }
 
 /// A replica at a glance.
@@ -48,7 +51,7 @@ public struct RaftStatus: Sendable, Equatable {
     /// Learners that lag no more than so many entries: ready to become voters.
     public func promotableLearners(maxLag: Int) -> [ReplicaID] {
         peers.filter { peer in
-            peer.isLearner && peer.isHeard && peer.state == .replicate
+            peer.isLearner && peer.isResponsive && peer.state == .replicate
                 && peer.match.distance(to: lastIndex) <= maxLag
         }.map(\.id)
     }

@@ -26,7 +26,7 @@ struct Progress {
     var isFlowPaused = false
 
     /// A probe has left since the last answer to one: it may have been too large for the follower now.
-    private(set) var isProbeUnanswered = false
+    private(set) var isProbeInFlight = false
 
     /// It has been heard from since the last check of the quorum.
     var isRecentlyActive: Bool
@@ -38,7 +38,7 @@ struct Progress {
     var sentCommit = LogIndex.zero
 
     /// The latest heartbeat round it has answered.
-    var answeredRound: UInt64 = 0
+    var acknowledgedRound: UInt64 = 0
 
     /// Snapshots that failed one after the other, and the tick before which none is tried.
     var snapshotFailures = 0
@@ -65,7 +65,7 @@ struct Progress {
     /// Whether the next append carries entries; else it only asks.
     var takesEntries: Bool {
         switch state {
-        case .probe: !isProbeUnanswered
+        case .probe: !isProbeInFlight
         case .replicate: !inflight.isFull
         case .snapshot: false
         }
@@ -83,7 +83,7 @@ struct Progress {
         isRecentlyActive = false
         wasRecentlyActive = false
         sentCommit = .zero
-        answeredRound = 0
+        acknowledgedRound = 0
         snapshotFailures = 0
         snapshotBlockedUntil = 0
         enter(.probe)
@@ -98,7 +98,7 @@ struct Progress {
     private mutating func enter(_ state: State) {
         self.state = state
         isFlowPaused = false
-        isProbeUnanswered = false
+        isProbeInFlight = false
         inflight.removeAll()
     }
 
@@ -151,7 +151,7 @@ struct Progress {
             isFlowPaused = inflight.isFull
         case .probe:
             isFlowPaused = true
-            isProbeUnanswered = true
+            isProbeInFlight = true
         case .snapshot(let index):
             preconditionFailure(
                 "replica \(id) gets no appends while it waits for snapshot \(index)"
@@ -166,7 +166,7 @@ struct Progress {
 
     /// It has everything up to an index; answers whether that is news.
     mutating func acknowledge(_ index: LogIndex) -> Bool {
-        isProbeUnanswered = false
+        isProbeInFlight = false
         guard index > match else { return false }
         match = index
         next = max(next, index + 1)
@@ -189,7 +189,7 @@ struct Progress {
             next = max(min(rejected, hint + 1), match + 1)
         }
         isFlowPaused = false
-        isProbeUnanswered = false
+        isProbeInFlight = false
         sentCommit = min(sentCommit, next - 1)
         return true
     }

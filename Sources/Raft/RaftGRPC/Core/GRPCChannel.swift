@@ -129,8 +129,8 @@ final class ClientCall: @unchecked Sendable {
     func cancel() { grpc_call_cancel(call.pointee.call, nil) }
 
     private func result() -> Result<ByteSlice, RaftCallError> {
-        let answer = call.takeMessage()
-        if call.pointee.status == GRPC_STATUS_OK, let answer { return .success(answer) }
+        let response = call.takeMessage()
+        if call.pointee.status == GRPC_STATUS_OK, let response { return .success(response) }
         return .failure(
             RaftCallError(
                 call.pointee.status.rawValue,

@@ -99,7 +99,7 @@ final class ServerCall: @unchecked Sendable {
     }
 
     /// Ends a call of which nothing has come yet.
-    func finishIfSilent() {
+    func finishIfIdle() {
         if !hasSpoken.load(ordering: .relaxed) { finish(.failure(.deadlineExceeded)) }
     }
 
@@ -107,9 +107,9 @@ final class ServerCall: @unchecked Sendable {
     func finish(_ result: Result<ByteRope, RaftCallError>) {
         guard !isFinished.exchange(true, ordering: .acquiringAndReleasing) else { return }
         switch result {
-        case .success(let answer):
+        case .success(let response):
             start({ _ in }) { tag in
-                cgrpc_finish(call, makeByteBuffer([answer]), GRPC_STATUS_OK, "", nil, nil, 0, tag)
+                cgrpc_finish(call, makeByteBuffer([response]), GRPC_STATUS_OK, "", nil, nil, 0, tag)
             }
         case .failure(let error):
             finish(with: error.status)

@@ -82,14 +82,14 @@ package struct ForwardWriteRequest: ProtobufMessage, Equatable, Sendable {
 package struct ForwardWriteResponse: ProtobufMessage, Equatable, Sendable {
     package var index: UInt64 = 0
     package var term: UInt64 = 0
-    package var answer: ByteSlice = ByteSlice()
+    package var response: ByteSlice = ByteSlice()
 
     package init() {}
 
     func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) {
         sink.field(1, index)
         sink.field(2, term)
-        sink.field(3, answer)
+        sink.field(3, response)
     }
 
     mutating func decode(
@@ -99,7 +99,7 @@ package struct ForwardWriteResponse: ProtobufMessage, Equatable, Sendable {
         switch field.number {
         case 1: field.read(&index)
         case 2: field.read(&term)
-        case 3: field.read(&answer)
+        case 3: field.read(&response)
         default: break
         }
     }

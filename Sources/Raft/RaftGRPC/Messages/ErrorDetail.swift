@@ -34,7 +34,7 @@ struct ErrorDetail: ProtobufMessage, Equatable, Sendable {
         case malformed = 24
         case tooLarge = 25
         case tooManyCalls = 26
-        case noAnswer = 27
+        case noResponse = 27
         case notSupported = 28
         case timedOut = 29
         case logConflict = 30

@@ -42,10 +42,10 @@ struct WireMessage: ProtobufMessage {
         case .appendResponse(let response): sink.field(6, response)
         case .vote(let request): sink.field(7, request)
         case .voteResponse(let granted, let commit):
-            sink.field(8, VoteAnswer(granted: granted, commit: commit))
+            sink.field(8, VoteReply(granted: granted, commit: commit))
         case .preVote(let request): sink.field(9, request)
         case .preVoteResponse(let granted, let commit):
-            sink.field(10, VoteAnswer(granted: granted, commit: commit))
+            sink.field(10, VoteReply(granted: granted, commit: commit))
         case .heartbeat(let heartbeat): sink.field(11, heartbeat)
         case .heartbeatResponse(let round): sink.field(12, Numbers(round))
         case .lostEntries(let last): sink.field(13, Numbers(last.rawValue))
@@ -87,12 +87,12 @@ struct WireMessage: ProtobufMessage {
         case 6: return .appendResponse(try Message.AppendResponse(bytes, &budget))
         case 7: return .vote(try Message.VoteRequest(bytes, &budget))
         case 8:
-            let answer = try VoteAnswer(bytes, &budget)
-            return .voteResponse(granted: answer.granted, commit: answer.commit)
+            let response = try VoteReply(bytes, &budget)
+            return .voteResponse(granted: response.granted, commit: response.commit)
         case 9: return .preVote(try Message.VoteRequest(bytes, &budget))
         case 10:
-            let answer = try VoteAnswer(bytes, &budget)
-            return .preVoteResponse(granted: answer.granted, commit: answer.commit)
+            let response = try VoteReply(bytes, &budget)
+            return .preVoteResponse(granted: response.granted, commit: response.commit)
         case 11: return .heartbeat(try Message.Heartbeat(bytes, &budget))
         case 14: return .snapshot(try Snapshot(bytes, &budget))
         case 19: return .propose(try Proposals(bytes, &budget).proposals)

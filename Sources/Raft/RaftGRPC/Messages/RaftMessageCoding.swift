@@ -191,7 +191,7 @@ extension Message.VoteRequest: ProtobufMessage {
 }
 
 /// The answer to a request for a vote; `Message.Body` has its parts.
-package struct VoteAnswer: ProtobufMessage, Equatable, Sendable {
+package struct VoteReply: ProtobufMessage, Equatable, Sendable {
     package var granted: Bool
     package var commit: Message.CommitPoint?
 

@@ -76,7 +76,7 @@ package struct GroupAppend: ProtobufMessage, Equatable, Sendable {
 
 /// What the groups answered, in the order they were asked.
 package struct AppendEntriesResponse: ProtobufMessage, Equatable, Sendable {
-    package var groups: [GroupAppendAnswer] = []
+    package var groups: [GroupAppendResponse] = []
 
     package init() {}
 
@@ -96,7 +96,7 @@ package struct AppendEntriesResponse: ProtobufMessage, Equatable, Sendable {
 }
 
 /// What one group answered to its leader.
-package struct GroupAppendAnswer: ProtobufMessage, Equatable, Sendable {
+package struct GroupAppendResponse: ProtobufMessage, Equatable, Sendable {
     package enum Body: Equatable, Sendable {
         case append(Message.AppendResponse)
         case heartbeat(round: UInt64)
@@ -186,7 +186,7 @@ package struct RequestVoteRequest: ProtobufMessage, Equatable, Sendable {
 /// A replica's vote.
 package struct RequestVoteResponse: ProtobufMessage, Equatable, Sendable {
     package var term: UInt64 = 0
-    package var vote: VoteAnswer = VoteAnswer()
+    package var vote: VoteReply = VoteReply()
 
     package init() {}
 
@@ -242,7 +242,7 @@ package struct InstallSnapshotRequest: ProtobufMessage, Equatable, Sendable {
 
 /// How far the follower has the snapshot.
 package struct InstallSnapshotResponse: ProtobufMessage, Equatable, Sendable {
-    package var answer: SnapshotAnswer?
+    package var response: SnapshotResponse?
     /// Set once the follower's log is durable through the snapshot.
     package var installed: Message.AppendResponse?
     package var term: UInt64 = 0
@@ -250,7 +250,7 @@ package struct InstallSnapshotResponse: ProtobufMessage, Equatable, Sendable {
     package init() {}
 
     func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) {
-        sink.field(1, answer)
+        sink.field(1, response)
         sink.field(2, installed)
         sink.field(3, term)
     }
@@ -260,7 +260,7 @@ package struct InstallSnapshotResponse: ProtobufMessage, Equatable, Sendable {
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
         switch field.number {
-        case 1: try field.read(&answer, &budget)
+        case 1: try field.read(&response, &budget)
         case 2: try field.read(&installed, &budget)
         case 3: field.read(&term)
         default: break

@@ -19,11 +19,11 @@ struct StreamRequest: ProtobufMessage, Equatable {
         sink.field(1, header)
         switch frame {
         case .messages(let messages): sink.field(2, Messages(messages))
-        case .beat(let beat): sink.field(3, beat)
+        case .beat(let heartbeat): sink.field(3, heartbeat)
         case .snapshotChunk(let chunk): sink.field(4, chunk)
-        case .snapshotAnswer(let answer): sink.field(5, answer)
+        case .snapshotAnswer(let response): sink.field(5, response)
         case .call(let call): sink.field(6, call)
-        case .answer(let answer): sink.field(7, answer)
+        case .answer(let response): sink.field(7, response)
         case nil: break
         }
     }
@@ -43,11 +43,11 @@ struct StreamRequest: ProtobufMessage, Equatable {
             frame = nil
             try messages.merge(bytes, &budget)
             frame = .messages(messages.messages)
-        case 3: frame = .beat(try NodeBeat(bytes, &budget))
+        case 3: frame = .heartbeat(try NodeHeartbeat(bytes, &budget))
         case 4: frame = .snapshotChunk(try SnapshotChunk(bytes, &budget))
-        case 5: frame = .snapshotAnswer(try SnapshotAnswer(bytes, &budget))
+        case 5: frame = .snapshotResponse(try SnapshotResponse(bytes, &budget))
         case 6: frame = .call(try PeerCall(bytes, &budget))
-        case 7: frame = .answer(try PeerAnswer(bytes, &budget))
+        case 7: frame = .response(try PeerResponse(bytes, &budget))
         default: break
         }
     }
@@ -73,12 +73,12 @@ private struct Messages: ProtobufMessage {
     }
 }
 
-extension NodeBeat: ProtobufMessage {
-    init() { self.init(sequence: 0, answered: 0, incarnation: 0) }
+extension NodeHeartbeat: ProtobufMessage {
+    init() { self.init(sequence: 0, acknowledged: 0, incarnation: 0) }
 
     func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) {
         sink.field(1, sequence)
-        sink.field(2, answered)
+        sink.field(2, acknowledged)
         sink.field(3, incarnation)
     }
 
@@ -88,7 +88,7 @@ extension NodeBeat: ProtobufMessage {
     ) throws(ProtobufError) {
         switch field.number {
         case 1: field.read(&sequence)
-        case 2: field.read(&answered)
+        case 2: field.read(&acknowledged)
         case 3: field.read(&incarnation)
         default: break
         }
@@ -135,7 +135,7 @@ extension SnapshotChunk: ProtobufMessage {
     }
 }
 
-extension SnapshotAnswer: ProtobufMessage {
+extension SnapshotResponse: ProtobufMessage {
     init() {
         self.init(
             group: 0,
@@ -201,7 +201,7 @@ extension PeerCall: ProtobufMessage {
     }
 }
 
-extension PeerAnswer: ProtobufMessage {
+extension PeerResponse: ProtobufMessage {
     init() { self.init(id: 0, isRefused: false, payload: ByteSlice()) }
 
     func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) {

@@ -55,7 +55,7 @@ final class FrameStream: Sendable {
                 } catch {
                     return fail(error)
                 }
-                service.lives.opened(header)
+                service.incarnations.opened(header)
                 service.onArrival(ReplicaID(header.from))
                 self.header.withLock { $0 = header }
                 if let frame = request.frame { deliver(frame, from: header) }
@@ -99,6 +99,6 @@ final class FrameStream: Sendable {
     }
 
     private func close() {
-        if let header = header.withLock({ $0.take() }) { service.lives.closed(header) }
+        if let header = header.withLock({ $0.take() }) { service.incarnations.closed(header) }
     }
 }

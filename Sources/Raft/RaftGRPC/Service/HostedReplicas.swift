@@ -59,11 +59,11 @@ package final class HostedReplicas: Sendable {
             let index = info.lastIndex + 1
             replica.propose(RaftPayload(payload)) { result in
                 done(
-                    result.map { answer in
+                    result.map { reply in
                         var response = ForwardWriteResponse()
                         response.index = index.rawValue
                         response.term = info.term.rawValue
-                        response.answer = answer
+                        response.response = reply
                         return response
                     }
                 )
@@ -72,23 +72,23 @@ package final class HostedReplicas: Sendable {
     }
 
     /// Runs on the loop of a group, and comes back with what is said there.
-    private func ask<Answer: Sendable>(
+    private func ask<HandlerResponse: Sendable>(
         _ group: UInt64,
         _ body:
             @escaping @Sendable (
-                PartitionReplica, @escaping @Sendable (Result<Answer, RaftError>) -> Void
+                PartitionReplica, @escaping @Sendable (Result<HandlerResponse, RaftError>) -> Void
             ) -> Void
-    ) async throws(RaftCallError) -> Answer {
+    ) async throws(RaftCallError) -> HandlerResponse {
         guard !managers.isEmpty else { throw .raft(.unknownGroup(group)) }
         let manager = managers[placement(group)]
-        let answer = Promise<Answer>()
+        let response = PendingResponse<HandlerResponse>()
         let run: @Sendable () -> Void = {
             guard let replica = manager.replica(group) else {
-                return answer.keep(.failure(.raft(.unknownGroup(group))))
+                return response.keep(.failure(.raft(.unknownGroup(group))))
             }
-            body(replica) { answer.keep($0.mapError { .raft($0) }) }
+            body(replica) { response.keep($0.mapError { .raft($0) }) }
         }
         if manager.loop.isCurrent { run() } else { manager.loop.execute(run) }
-        return try await answer.value()
+        return try await response.value()
     }
 }

@@ -21,7 +21,7 @@ package enum RaftCallError: Error, Equatable, Sendable {
     case tooLarge(String)
     case tooManyCalls(limit: UInt64)
     /// The replica passed over what it was asked, as Raft often demands; or was too slow.
-    case noAnswer(String)
+    case noResponse(String)
     case notSupported(String)
     /// The time given for the call is over; on the server it may go on.
     case deadlineExceeded

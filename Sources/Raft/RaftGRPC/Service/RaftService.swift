@@ -53,7 +53,7 @@ package final class RaftService: Sendable {
 
     let identity: ServiceIdentity
     let handler: any RaftServiceHandler
-    let answers: CallAnswers
+    let responses: CallResponses
     let delegate: any RaftTransportDelegate
     private let authenticator: (any CallAuthenticator)?
     private let vouch: Vouch?
@@ -61,10 +61,10 @@ package final class RaftService: Sendable {
     private let verifier: (any PeerVerifier)?
     /// Told of a node that has opened a stream.
     let onArrival: @Sendable (ReplicaID) -> Void
-    let lives = NodeLives()
+    let incarnations = NodeIncarnations()
     private let loops: [EventLoop]
     private let nextLoop = Atomic(0)
-    private let answerTimeout: Int64
+    private let responseTimeout: Int64
     private let installTimeout: Int64
     let malformed: Counter
     let oversized: Counter
@@ -84,13 +84,13 @@ package final class RaftService: Sendable {
     ///   - onArrival: Told of a node that has opened a stream.
     ///   - metrics: Where refused calls are counted.
     ///   - loops: Where calls are worked on.
-    ///   - answerTimeout: How long a replica may take to answer, in nanoseconds; Raft passes over
+    ///   - responseTimeout: How long a replica may take to answer, in nanoseconds; Raft passes over
     ///     much in silence.
     ///   - installTimeout: How long it may take to make a snapshot its state.
     package init(
         identity: ServiceIdentity,
         handler: any RaftServiceHandler,
-        answers: CallAnswers,
+        responses: CallResponses,
         delegate: any RaftTransportDelegate,
         authenticator: (any CallAuthenticator)? = nil,
         vouch: Vouch? = nil,
@@ -99,13 +99,13 @@ package final class RaftService: Sendable {
         onArrival: @escaping @Sendable (ReplicaID) -> Void = { _ in },
         metrics: MetricsRegistry = MetricsRegistry(),
         loops: [EventLoop],
-        answerTimeout: Int64 = .seconds(2),
+        responseTimeout: Int64 = .seconds(2),
         installTimeout: Int64 = .seconds(60)
     ) {
         precondition(!loops.isEmpty, "a service without a loop")
         self.identity = identity
         self.handler = handler
-        self.answers = answers
+        self.responses = responses
         self.delegate = delegate
         self.authenticator = authenticator
         self.vouch = vouch
@@ -125,7 +125,7 @@ package final class RaftService: Sendable {
             "Calls and streams refused for who makes them or whom they are meant for."
         )
         self.loops = loops
-        self.answerTimeout = answerTimeout
+        self.responseTimeout = responseTimeout
         self.installTimeout = installTimeout
     }
 
@@ -148,14 +148,14 @@ package final class RaftService: Sendable {
         }
         expectMessage(of: call)
         switch Method(rawValue: call.path) {
-        case .appendEntries: answer(call, appendEntries)
-        case .requestVote: answer(call, requestVote)
+        case .appendEntries: respond(call, appendEntries)
+        case .requestVote: respond(call, requestVote)
         case .installSnapshot: SnapshotStream(call, self).receive()
-        case .readIndex: answer(call, readIndex)
-        case .queryMetadata: answer(call, queryMetadata)
-        case .forwardWrite: answer(call, forwardWrite)
+        case .readIndex: respond(call, readIndex)
+        case .queryMetadata: respond(call, queryMetadata)
+        case .forwardWrite: respond(call, forwardWrite)
         case .stream: FrameStream(call, self).receive()
-        case .exchangeMembers: answer(call, exchangeMembers)
+        case .exchangeMembers: respond(call, exchangeMembers)
         case nil: call.finish(.failure(.notSupported("no method \(call.path)")))
         }
     }
@@ -173,22 +173,22 @@ package final class RaftService: Sendable {
     }
 
     /// How long an answer may take.
-    func patience(for call: ServerCall) -> Int64 {
-        max(0, min(answerTimeout, call.nanosecondsLeft))
+    func timeout(for call: ServerCall) -> Int64 {
+        max(0, min(responseTimeout, call.nanosecondsLeft))
     }
 
     /// How long a whole snapshot may take to become the state.
-    func installPatience(for call: ServerCall) -> Int64 {
+    func snapshotTimeout(for call: ServerCall) -> Int64 {
         max(0, min(installTimeout, call.nanosecondsLeft))
     }
 
     /// Nanoseconds until the first message is whole: before it nobody knows who calls.
-    private static let patienceWithSilence = Int64.seconds(60)
+    private static let idleTimeout = Int64.seconds(60)
 
     private func expectMessage(of call: ServerCall) {
         let loop = loops[0]
         loop.execute { [weak call] in
-            _ = loop.schedule(after: Self.patienceWithSilence) { call?.finishIfSilent() }
+            _ = loop.schedule(after: Self.idleTimeout) { call?.finishIfIdle() }
         }
     }
 
@@ -208,13 +208,13 @@ package final class RaftService: Sendable {
         }
     }
 
-    private func answer<
+    private func respond<
         Request: ProtobufMessage & Sendable,
-        Answer: ProtobufMessage & SendableMetatype
+        HandlerResponse: ProtobufMessage & SendableMetatype
     >(
         _ call: ServerCall,
         _ body:
-            @escaping @Sendable (Request, Work) async throws(RaftCallError) -> Answer
+            @escaping @Sendable (Request, Work) async throws(RaftCallError) -> HandlerResponse
     ) {
         receive(from: call) { [self] (message: Result<Request?, RaftCallError>) in
             switch message {
@@ -236,7 +236,7 @@ package final class RaftService: Sendable {
     struct Work: Sendable {
         let call: ServerCall
         let loop: EventLoop
-        let patience: Int64
+        let timeout: Int64
     }
 
     func run(
@@ -247,7 +247,7 @@ package final class RaftService: Sendable {
         loop.execute { [self] in
             // Nobody waits any more: do not begin.
             guard !call.isOver else { return call.finish(.failure(.cancelled)) }
-            let work = Work(call: call, loop: loop, patience: patience(for: call))
+            let work = Work(call: call, loop: loop, timeout: timeout(for: call))
             Task.immediate(executorPreference: loop) {
                 let result: Result<ByteRope, RaftCallError>
                 do throws(RaftCallError) {
@@ -302,7 +302,7 @@ package final class RaftService: Sendable {
             throw .status(code: StatusCode.unauthenticated.rawValue, text: "\(error)")
         }
         try verifyDirectory(header)
-        try lives.check(header)
+        try incarnations.check(header)
     }
 
     private func verifyDirectory(_ header: CallHeader) throws(RaftCallError) {
@@ -322,16 +322,16 @@ package final class RaftService: Sendable {
 ///
 /// Two processes under one node id are told apart by when they started. The later one counts, for
 /// as long as it has a stream here: a clock set back must not lock a node out for good.
-final class NodeLives: Sendable {
-    private struct Life {
+final class NodeIncarnations: Sendable {
+    private struct Incarnation {
         var incarnation: UInt64
         var streams: Int
     }
 
-    private let lives = Mutex<[UInt64: Life]>([:])
+    private let incarnations = Mutex<[UInt64: Incarnation]>([:])
 
     func check(_ header: CallHeader) throws(RaftCallError) {
-        let latest = lives.withLock { $0[header.from]?.incarnation }
+        let latest = incarnations.withLock { $0[header.from]?.incarnation }
         if let latest, header.incarnation != 0, header.incarnation < latest {
             throw .oldIncarnation(
                 node: header.from,
@@ -343,24 +343,28 @@ final class NodeLives: Sendable {
 
     func opened(_ header: CallHeader) {
         guard header.incarnation != 0 else { return }
-        lives.withLock { lives in
-            var life = lives[header.from] ?? Life(incarnation: header.incarnation, streams: 0)
-            if life.incarnation != header.incarnation {
-                life = Life(incarnation: header.incarnation, streams: 0)
+        incarnations.withLock { incarnations in
+            var incarnation =
+                incarnations[header.from]
+                ?? Incarnation(incarnation: header.incarnation, streams: 0)
+            if incarnation.incarnation != header.incarnation {
+                incarnation = Incarnation(incarnation: header.incarnation, streams: 0)
             }
-            life.streams += 1
-            lives[header.from] = life
+            incarnation.streams += 1
+            incarnations[header.from] = incarnation
         }
     }
 
     func closed(_ header: CallHeader) {
         guard header.incarnation != 0 else { return }
-        lives.withLock { lives in
-            guard var life = lives[header.from], life.incarnation == header.incarnation else {
+        incarnations.withLock { incarnations in
+            guard var incarnation = incarnations[header.from],
+                incarnation.incarnation == header.incarnation
+            else {
                 return
             }
-            life.streams -= 1
-            lives[header.from] = life.streams > 0 ? life : nil
+            incarnation.streams -= 1
+            incarnations[header.from] = incarnation.streams > 0 ? incarnation : nil
         }
     }
 }

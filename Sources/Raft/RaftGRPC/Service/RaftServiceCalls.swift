@@ -10,25 +10,25 @@ extension RaftService {
     ) async throws(RaftCallError) -> AppendEntriesResponse {
         try await check(request.header, of: work.call, nodesOnly: true)
         var response = AppendEntriesResponse()
-        response.groups = Array(repeating: GroupAppendAnswer(), count: request.groups.count)
+        response.groups = Array(repeating: GroupAppendResponse(), count: request.groups.count)
         let from = ReplicaID(request.header.from)
         // All are asked before any is waited for: their logs are written together.
-        await withTaskGroup(of: (Int, GroupAppendAnswer).self) { group in
+        await withTaskGroup(of: (Int, GroupAppendResponse).self) { group in
             for (place, append) in request.groups.enumerated() {
                 group.addTask(executorPreference: work.loop) { [self] in
-                    (place, await answer(append, from: from, work))
+                    (place, await respond(append, from: from, work))
                 }
             }
-            for await (place, answer) in group { response.groups[place] = answer }
+            for await (place, reply) in group { response.groups[place] = reply }
         }
         return response
     }
 
-    private func answer(
+    private func respond(
         _ append: GroupAppend,
         from leader: ReplicaID,
         _ work: Work
-    ) async -> GroupAppendAnswer {
+    ) async -> GroupAppendResponse {
         var group = append.route.group ?? 0
         do throws(RaftCallError) {
             guard append.term > 0 else { throw .malformed("a leader without a term") }
@@ -44,7 +44,7 @@ extension RaftService {
             }
             guard append.term >= term.rawValue else {
                 let stale = Message.AppendResponse(index: .zero)
-                return GroupAppendAnswer(group: group, term: term, body: .append(stale))
+                return GroupAppendResponse(group: group, term: term, body: .append(stale))
             }
             let question = Message(
                 from: leader,
@@ -52,14 +52,14 @@ extension RaftService {
                 term: Term(append.term),
                 body: body
             )
-            let answer = try await ask(question, of: group, work)
-            return GroupAppendAnswer(
+            let response = try await ask(question, of: group, work)
+            return GroupAppendResponse(
                 group: group,
-                term: answer.term,
-                body: try GroupAppendAnswer.Body(answer.body)
+                term: response.term,
+                body: try GroupAppendResponse.Body(response.body)
             )
         } catch {
-            return GroupAppendAnswer(group: group, term: .zero, body: .failed(error))
+            return GroupAppendResponse(group: group, term: .zero, body: .failed(error))
         }
     }
 
@@ -83,12 +83,12 @@ extension RaftService {
             term: Term(request.term),
             body: request.isPreVote ? .preVote(request.vote) : .vote(request.vote)
         )
-        let answer = try await ask(question, of: group, work)
-        response.term = answer.term.rawValue
-        switch answer.body {
+        let reply = try await ask(question, of: group, work)
+        response.term = reply.term.rawValue
+        switch reply.body {
         case .voteResponse(let granted, let commit), .preVoteResponse(let granted, let commit):
-            response.vote = VoteAnswer(granted: granted, commit: commit)
-        default: throw .status(code: StatusCode.internal.rawValue, text: "\(answer)")
+            response.vote = VoteReply(granted: granted, commit: commit)
+        default: throw .status(code: StatusCode.internal.rawValue, text: "\(reply)")
         }
         return response
     }
@@ -98,14 +98,14 @@ extension RaftService {
         of group: UInt64,
         _ work: Work
     ) async throws(RaftCallError) -> Message {
-        let answer = try await answers.ask(
+        let response = try await responses.ask(
             group: group,
             as: question.from,
-            within: work.patience,
+            within: work.timeout,
             on: work.loop,
-            isAnsweredBy: { answer in
-                if case .message(let message) = answer {
-                    question.isAnswered(by: message)
+            isCompletedBy: { response in
+                if case .message(let message) = response {
+                    question.isCompleted(by: message)
                 } else {
                     false
                 }
@@ -114,8 +114,8 @@ extension RaftService {
                 try await handler.step(GroupMessage(group: group, message: question))
             }
         )
-        guard case .message(let message) = answer else {
-            throw .status(code: StatusCode.internal.rawValue, text: "\(answer)")
+        guard case .message(let message) = response else {
+            throw .status(code: StatusCode.internal.rawValue, text: "\(response)")
         }
         return message
     }
@@ -147,7 +147,7 @@ extension RaftService {
     }
 }
 
-extension GroupAppendAnswer.Body {
+extension GroupAppendResponse.Body {
     fileprivate init(_ body: Message.Body) throws(RaftCallError) {
         switch body {
         case .appendResponse(let response): self = .append(response)

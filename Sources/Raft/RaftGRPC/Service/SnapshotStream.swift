@@ -16,14 +16,14 @@ final class SnapshotStream: Sendable {
 
         var from: ReplicaID { message.from }
 
-        func isAnswered(by answer: ReplicaAnswer) -> Bool {
-            switch answer {
-            case .snapshot(let answer):
-                return answer.index == metadata.index && answer.term == metadata.term
-                    && answer.content == content
-            case .message(let answer):
-                guard case .appendResponse(let response) = answer.body else { return false }
-                return answer.term > message.term || response.index >= metadata.index
+        func isCompleted(by reply: ReplicaResponse) -> Bool {
+            switch reply {
+            case .snapshot(let reply):
+                return reply.index == metadata.index && reply.term == metadata.term
+                    && reply.content == content
+            case .message(let reply):
+                guard case .appendResponse(let response) = reply.body else { return false }
+                return reply.term > message.term || response.index >= metadata.index
             }
         }
     }
@@ -38,7 +38,7 @@ final class SnapshotStream: Sendable {
     private let service: RaftService
     /// Set with the first message.
     private let offer = Mutex<Offer?>(nil)
-    private let lastAnswer = Mutex<SnapshotAnswer?>(nil)
+    private let lastResponse = Mutex<SnapshotResponse?>(nil)
 
     init(_ call: ServerCall, _ service: RaftService) {
         self.call = call
@@ -69,11 +69,11 @@ final class SnapshotStream: Sendable {
 
     /// The sender stops before the snapshot is complete.
     private func end() {
-        guard let answer = lastAnswer.withLock({ $0 }) else {
+        guard let reply = lastResponse.withLock({ $0 }) else {
             return call.finish(.failure(.malformed("nothing was offered")))
         }
         var response = InstallSnapshotResponse()
-        response.answer = answer
+        response.response = reply
         call.finish(.success(response.encoded()))
     }
 
@@ -139,17 +139,17 @@ final class SnapshotStream: Sendable {
         next: UInt64?
     ) async throws(RaftCallError) -> Step {
         let message = GroupMessage(group: offer.group, message: offer.message)
-        let answer = try await service.answers.ask(
+        let response = try await service.responses.ask(
             group: offer.group,
             as: offer.from,
-            within: service.patience(for: call),
+            within: service.timeout(for: call),
             on: loop,
-            isAnsweredBy: { offer.isAnswered(by: $0) },
+            isCompletedBy: { offer.isCompleted(by: $0) },
             deliver: { () async throws(RaftCallError) in
                 try await service.handler.step(message)
             }
         )
-        return step(after: answer, next: next)
+        return step(after: response, next: next)
     }
 
     private func deliver(
@@ -165,35 +165,35 @@ final class SnapshotStream: Sendable {
         let end = piece.offset &+ UInt64(piece.bytes.count)
         let isLast = piece.isLast
         let delivered = piece
-        let answer = try await service.answers.ask(
+        let response = try await service.responses.ask(
             group: offer.group,
             as: offer.from,
-            within: isLast ? service.installPatience(for: call) : service.patience(for: call),
+            within: isLast ? service.snapshotTimeout(for: call) : service.timeout(for: call),
             on: loop,
-            isAnsweredBy: { answer in
+            isCompletedBy: { response in
                 // That the last piece is there says less than that the whole is installed.
-                if isLast, case .snapshot(let taken) = answer, taken.received == end,
+                if isLast, case .snapshot(let taken) = response, taken.received == end,
                     !taken.isRefused
                 {
                     return false
                 }
-                return offer.isAnswered(by: answer)
+                return offer.isCompleted(by: response)
             },
             deliver: { () async throws(RaftCallError) in
                 service.delegate.received(.snapshotChunk(delivered), from: offer.from)
             }
         )
-        return step(after: answer, next: end)
+        return step(after: response, next: end)
     }
 
     /// What follows from an answer, if the next piece is the one at `next`.
-    private func step(after answer: ReplicaAnswer, next: UInt64?) -> Step {
+    private func step(after reply: ReplicaResponse, next: UInt64?) -> Step {
         var response = InstallSnapshotResponse()
-        switch answer {
+        switch reply {
         case .snapshot(let taken):
-            lastAnswer.withLock { $0 = taken }
+            lastResponse.withLock { $0 = taken }
             if !taken.isRefused, let next, taken.received == next { return .goesOn }
-            response.answer = taken
+            response.response = taken
         case .message(let message):
             response.term = message.term.rawValue
             if case .appendResponse(let installed) = message.body {

@@ -63,7 +63,7 @@ extension RaftCallError {
             var detail = ErrorDetail(.tooManyCalls)
             detail.expected = limit
             return CallStatus(.resourceExhausted, "more than \(limit) calls at once", detail)
-        case .noAnswer(let text): return CallStatus(.deadlineExceeded, .noAnswer, text)
+        case .noResponse(let text): return CallStatus(.deadlineExceeded, .noResponse, text)
         case .notSupported(let text): return CallStatus(.unimplemented, .notSupported, text)
         case .deadlineExceeded:
             return CallStatus(.deadlineExceeded, "the call timed out", nil)
@@ -121,7 +121,7 @@ extension RaftCallError {
         case .malformed: self = .malformed(detail.actualText)
         case .tooLarge: self = .tooLarge(detail.actualText)
         case .tooManyCalls: self = .tooManyCalls(limit: detail.expected)
-        case .noAnswer: self = .noAnswer(detail.actualText)
+        case .noResponse: self = .noResponse(detail.actualText)
         case .notSupported: self = .notSupported(detail.actualText)
         case .notLeader, .overloaded, .outcomeUnknown, .storageFailed, .stopped,
             .transferInProgress, .removed, .tooManyUncommittedBytes, .changePending,

@@ -299,7 +299,7 @@ public final class RaftHost: Sendable {
         let watches = await groups.home.run {
             groups.watches.map { LoopWatch(watch: $0.watch, loop: $0.loop) }
         }
-        dispatcher?.fallSilent()
+        dispatcher?.stopHeartbeats()
         await transport?.stop()
         for manager in managers {
             let external = await manager.loop.run {

@@ -5,8 +5,8 @@ import Raft
 ///
 /// | a peer | means |
 /// |---|---|
-/// | is heard | a beat of it arrived within the last `patience` ticks |
-/// | is linked | it is heard, and answers beats of ours of the last `patience` ticks |
+/// | is heard | a beat of it arrived within the last `timeout` ticks |
+/// | is linked | it is heard, and answers beats of ours of the last `timeout` ticks |
 /// | restarted | its beats carry another incarnation than before |
 /// | returned | it is linked again, after it was not or what was sent to it may be lost |
 ///
@@ -19,9 +19,9 @@ struct NodeLiveness {
         /// The last beat received.
         var received: UInt64 = 0
         /// The last of our beats it has answered.
-        var answered: UInt64 = 0
+        var acknowledged: UInt64 = 0
         var incarnation: UInt64?
-        var lastHeard: UInt64?
+        var lastContact: UInt64?
         /// Beats up to here may be lost, and what else was sent before.
         var doubtful: UInt64?
     }
@@ -33,23 +33,25 @@ struct NodeLiveness {
     }
 
     private let incarnation: UInt64
-    private let patience: UInt64
+    private let timeout: UInt64
     private var ticks: UInt64 = 0
     private var peers: [Peer] = []
-    private var told = PeerView()
+    private var published = PeerView()
     /// The peers of which more than one life was heard in this life of the node.
     private(set) var restartedPeers: Set<ReplicaID> = []
 
-    init(incarnation: UInt64, patience: Int) {
+    init(incarnation: UInt64, timeout: Int) {
         self.incarnation = incarnation
-        self.patience = UInt64(patience)
+        self.timeout = UInt64(timeout)
     }
 
     /// The peers that are heard, each with its incarnation.
-    var heardPeers: [ReplicaID: UInt64] {
-        var heard: [ReplicaID: UInt64] = [:]
-        for peer in peers where told.isHeard(peer.id) { heard[peer.id] = peer.incarnation }
-        return heard
+    var liveIncarnations: [ReplicaID: UInt64] {
+        var livePeers: [ReplicaID: UInt64] = [:]
+        for peer in peers where published.isResponsive(peer.id) {
+            livePeers[peer.id] = peer.incarnation
+        }
+        return livePeers
     }
 
     /// The nodes to exchange beats with from now on.
@@ -58,42 +60,42 @@ struct NodeLiveness {
     }
 
     /// A tick has passed: what is to be sent to whom.
-    mutating func tick() -> [(peer: ReplicaID, beat: NodeBeat)] {
+    mutating func tick() -> [(peer: ReplicaID, heartbeat: NodeHeartbeat)] {
         ticks += 1
-        var beats: [(ReplicaID, NodeBeat)] = []
+        var heartbeats: [(ReplicaID, NodeHeartbeat)] = []
         for place in peers.indices {
             peers[place].sequence += 1
-            let beat = NodeBeat(
+            let heartbeat = NodeHeartbeat(
                 sequence: peers[place].sequence,
-                answered: peers[place].received,
+                acknowledged: peers[place].received,
                 incarnation: incarnation
             )
-            beats.append((peers[place].id, beat))
+            heartbeats.append((peers[place].id, heartbeat))
         }
-        return beats
+        return heartbeats
     }
 
-    mutating func received(_ beat: NodeBeat, from id: ReplicaID) -> Change? {
+    mutating func received(_ heartbeat: NodeHeartbeat, from id: ReplicaID) -> Change? {
         guard let place = peers.firstIndex(where: { $0.id == id }) else { return nil }
-        let isRestart = peers[place].incarnation.map { $0 != beat.incarnation } ?? false
+        let isRestart = peers[place].incarnation.map { $0 != heartbeat.incarnation } ?? false
         if isRestart {
             // A late beat of an earlier life says nothing. One that comes long after the later life
             // was last heard is of the node itself: the other was not, and is gone.
-            let isLater = beat.incarnation > peers[place].incarnation ?? 0
-            guard isLater || !told.isHeard(id) else { return nil }
+            let isLater = heartbeat.incarnation > peers[place].incarnation ?? 0
+            guard isLater || !published.isResponsive(id) else { return nil }
             peers[place].received = 0
-            peers[place].answered = 0
+            peers[place].acknowledged = 0
             restartedPeers.insert(id)
         }
-        peers[place].incarnation = beat.incarnation
-        peers[place].lastHeard = ticks
-        peers[place].received = max(peers[place].received, beat.sequence)
+        peers[place].incarnation = heartbeat.incarnation
+        peers[place].lastContact = ticks
+        peers[place].received = max(peers[place].received, heartbeat.sequence)
         // Answers to an earlier life of this node are higher than anything sent in this one.
-        if beat.answered <= peers[place].sequence {
-            peers[place].answered = max(peers[place].answered, beat.answered)
+        if heartbeat.acknowledged <= peers[place].sequence {
+            peers[place].acknowledged = max(peers[place].acknowledged, heartbeat.acknowledged)
         }
         var returned: [ReplicaID] = []
-        if let doubtful = peers[place].doubtful, peers[place].answered > doubtful {
+        if let doubtful = peers[place].doubtful, peers[place].acknowledged > doubtful {
             peers[place].doubtful = nil
             returned = [id]
         }
@@ -112,15 +114,18 @@ struct NodeLiveness {
         restarted: [ReplicaID] = []
     ) -> Change? {
         // Lazy: every beat comes by here, and nearly none changes anything.
-        let (ticks, patience) = (ticks, patience)
-        let heard = peers.lazy.filter { peer in
-            peer.lastHeard.map { ticks - $0 <= patience } ?? false
+        let (ticks, timeout) = (ticks, timeout)
+        let livePeers = peers.lazy.filter { peer in
+            peer.lastContact.map { ticks - $0 <= timeout } ?? false
         }
-        let linked = heard.filter { $0.answered > 0 && $0.sequence - $0.answered <= patience }
-        let isAsTold =
-            told.heard.elementsEqual(heard.map(\.id)) && told.linked.elementsEqual(linked.map(\.id))
-        guard !isAsTold || !returned.isEmpty || !restarted.isEmpty else { return nil }
-        told = PeerView(heard: Array(heard.map(\.id)), linked: Array(linked.map(\.id)))
-        return Change(view: told, returned: returned, restarted: restarted)
+        let linked = livePeers.filter {
+            $0.acknowledged > 0 && $0.sequence - $0.acknowledged <= timeout
+        }
+        let isAsReported =
+            published.livePeers.elementsEqual(livePeers.map(\.id))
+            && published.linked.elementsEqual(linked.map(\.id))
+        guard !isAsReported || !returned.isEmpty || !restarted.isEmpty else { return nil }
+        published = PeerView(livePeers: Array(livePeers.map(\.id)), linked: Array(linked.map(\.id)))
+        return Change(view: published, returned: returned, restarted: restarted)
     }
 }

@@ -164,25 +164,25 @@ package final class PeerCalls: Sendable {
 
     private func serve(_ call: PeerCall, of peer: ReplicaID) {
         guard let handler = state.handler, state.serving[peer, default: 0] < limits.maxServing
-        else { return answer(call, of: peer, nil) }
+        else { return respond(call, of: peer, nil) }
         state.serving[peer, default: 0] += 1
         Task.immediate(executorPreference: loop) { [self] in
             let payload = await handler(peer, call)
             onLoop { [self] in
                 CallState.countDown(&state.serving, peer)
-                answer(call, of: peer, payload)
+                respond(call, of: peer, payload)
             }
         }
     }
 
-    private func answer(_ call: PeerCall, of peer: ReplicaID, _ payload: ByteSlice?) {
+    private func respond(_ call: PeerCall, of peer: ReplicaID, _ payload: ByteSlice?) {
         if let payload, payload.count > limits.maxPayloadBytes { return }
-        let answer = PeerAnswer(
+        let response = PeerResponse(
             id: call.id,
             isRefused: payload == nil,
             payload: payload ?? ByteSlice()
         )
-        transport.send(.answer(answer), to: peer)
+        transport.send(.response(response), to: peer)
     }
 
     // MARK: What the dispatcher hears
@@ -191,10 +191,10 @@ package final class PeerCalls: Sendable {
         onLoop { [self] in serve(call, of: peer) }
     }
 
-    package func received(_ answer: PeerAnswer, from peer: ReplicaID) {
+    package func received(_ response: PeerResponse, from peer: ReplicaID) {
         onLoop { [self] in
-            guard state.waiting[answer.id]?.peer == peer else { return }
-            end(answer.id, answer.isRefused ? .failure(.refused) : .success(answer.payload))
+            guard state.waiting[response.id]?.peer == peer else { return }
+            end(response.id, response.isRefused ? .failure(.refused) : .success(response.payload))
         }
     }
 

@@ -18,9 +18,9 @@ package final class RaftDispatcher: RaftTransportDelegate {
     private let calls: PeerCalls?
     private let config: RaftConfig
     private let home: HomeState
-    private let heard = Mutex<[ReplicaID: UInt64]>([:])
+    private let livePeers = Mutex<[ReplicaID: UInt64]>([:])
     private let restarted = Mutex<Set<ReplicaID>>([])
-    private let lastBeats = Mutex<[ReplicaID: (incarnation: UInt64, time: Int64)]>([:])
+    private let lastHeartbeats = Mutex<[ReplicaID: (incarnation: UInt64, time: Int64)]>([:])
 
     /// - Parameters:
     ///   - managers: One a loop; all with the same settings.
@@ -42,7 +42,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
         self.calls = calls
         config = managers[0].config
         home = HomeState(
-            NodeLiveness(incarnation: incarnation, patience: config.electionTicks)
+            NodeLiveness(incarnation: incarnation, timeout: config.electionTicks)
         )
     }
 
@@ -57,15 +57,15 @@ package final class RaftDispatcher: RaftTransportDelegate {
         let others = peers.filter { $0 != own }.sorted()
         onHome { [self] in
             home.liveness.follow(others)
-            if !home.isBeating {
-                home.isBeating = true
+            if !home.isSendingHeartbeats {
+                home.isSendingHeartbeats = true
                 tick()
             }
         }
     }
 
     /// Sends no more beats: the other nodes take this one for dead.
-    package func fallSilent() {
+    package func stopHeartbeats() {
         onHome { [self] in
             home.isSilenced = true
             home.timer?.cancel()
@@ -75,28 +75,30 @@ package final class RaftDispatcher: RaftTransportDelegate {
     /// The log that all loops share cannot be written any more: this node takes no part in any group
     /// of several, and says so by its silence.
     package func logIsPoisoned(_ error: any Error) {
-        fallSilent()
+        stopHeartbeats()
         for manager in managers { on(manager.loop) { manager.logIsPoisoned(error) } }
     }
 
     private func tick() {
         guard !home.isSilenced else { return }
-        for (peer, beat) in home.liveness.tick() { transport.send(.beat(beat), to: peer) }
-        tell(home.liveness.change())
+        for (peer, heartbeat) in home.liveness.tick() {
+            transport.send(.heartbeat(heartbeat), to: peer)
+        }
+        publish(home.liveness.change())
         let interval = Int64.milliseconds(Int64(config.tickMilliseconds))
         home.timer = homeLoop.schedule(after: interval) { [weak self] in self?.tick() }
     }
 
     /// The nodes whose beats arrive, and the incarnation in them; on any loop.
-    package var heardPeers: [ReplicaID: UInt64] { heard.withLock { $0 } }
+    package var liveIncarnations: [ReplicaID: UInt64] { livePeers.withLock { $0 } }
 
     /// Whether a node's beats arrive; on any loop.
-    package func hears(_ peer: ReplicaID) -> Bool { heard.withLock { $0[peer] != nil } }
+    package func hears(_ peer: ReplicaID) -> Bool { livePeers.withLock { $0[peer] != nil } }
 
     /// The incarnation in a node's last beat, if that is so recent and the transport has reported
     /// no failure since; on any loop.
-    package func incarnation(of peer: ReplicaID, heardWithin nanoseconds: Int64) -> UInt64? {
-        guard let last = lastBeats.withLock({ $0[peer] }) else { return nil }
+    package func incarnation(of peer: ReplicaID, contactWithin nanoseconds: Int64) -> UInt64? {
+        guard let last = lastHeartbeats.withLock({ $0[peer] }) else { return nil }
         let age = homeLoop.clock.monotonicNanoseconds - last.time
         return age <= nanoseconds ? last.incarnation : nil
     }
@@ -106,14 +108,14 @@ package final class RaftDispatcher: RaftTransportDelegate {
         restarted.withLock { $0.contains(peer) }
     }
 
-    private func tell(_ change: NodeLiveness.Change?) {
+    private func publish(_ change: NodeLiveness.Change?) {
         guard let change else { return }
         if !change.restarted.isEmpty {
             let peers = home.liveness.restartedPeers
             restarted.withLock { $0 = peers }
         }
-        let lives = home.liveness.heardPeers
-        heard.withLock { $0 = lives }
+        let incarnations = home.liveness.liveIncarnations
+        livePeers.withLock { $0 = incarnations }
         for peer in change.restarted { calls?.peerIsUnreachable(peer) }
         for manager in managers {
             on(manager.loop) {
@@ -131,20 +133,20 @@ package final class RaftDispatcher: RaftTransportDelegate {
     package func received(_ frame: PeerFrame, from peer: ReplicaID) {
         switch frame {
         case .messages(let messages): received(messages, from: peer)
-        case .beat(let beat):
+        case .beat(let heartbeat):
             let now = homeLoop.clock.monotonicNanoseconds
-            lastBeats.withLock { $0[peer] = (beat.incarnation, now) }
+            lastHeartbeats.withLock { $0[peer] = (heartbeat.incarnation, now) }
             onHome { [self] in
-                if !home.isSilenced { tell(home.liveness.received(beat, from: peer)) }
+                if !home.isSilenced { publish(home.liveness.received(heartbeat, from: peer)) }
             }
         case .snapshotChunk(let chunk):
             let manager = manager(of: chunk.group)
             on(manager.loop) { manager.receive(chunk, from: peer) }
-        case .snapshotAnswer(let answer):
-            let manager = manager(of: answer.group)
-            on(manager.loop) { manager.receive(answer, from: peer) }
+        case .snapshotAnswer(let response):
+            let manager = manager(of: response.group)
+            on(manager.loop) { manager.receive(response, from: peer) }
         case .call(let call): received(call, from: peer)
-        case .answer(let answer): calls?.received(answer, from: peer)
+        case .answer(let response): calls?.received(response, from: peer)
         }
     }
 
@@ -165,12 +167,12 @@ package final class RaftDispatcher: RaftTransportDelegate {
 
     private func received(_ call: PeerCall, from peer: ReplicaID) {
         if let calls { return calls.received(call, from: peer) }
-        let refusal = PeerAnswer(id: call.id, isRefused: true, payload: ByteSlice())
-        transport.send(.answer(refusal), to: peer)
+        let refusal = PeerResponse(id: call.id, isRefused: true, payload: ByteSlice())
+        transport.send(.response(refusal), to: peer)
     }
 
     package func peerIsUnreachable(_ peer: ReplicaID) {
-        lastBeats.withLock { $0[peer] = nil }
+        lastHeartbeats.withLock { $0[peer] = nil }
         onHome { [self] in home.liveness.isUnreachable(peer) }
         calls?.peerIsUnreachable(peer)
         for manager in managers { on(manager.loop) { manager.peerIsUnreachable(peer) } }
@@ -191,7 +193,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
 private final class HomeState: @unchecked Sendable {
     // Unchecked: confined to the home loop.
     var liveness: NodeLiveness
-    var isBeating = false
+    var isSendingHeartbeats = false
     var isSilenced = false
     var timer: LoopTimer?
 

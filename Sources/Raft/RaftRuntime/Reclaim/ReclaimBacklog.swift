@@ -136,7 +136,7 @@ final class ReclaimBacklog: @unchecked Sendable {
         let budget =
             wal.pressure >= .walAtLimit
             ? wal.bytesLeftToMove : WALReclaimer.movableBytes(in: wal) / managers - movedBytes
-        let limit = min(budget, wal.roomToMove / managers)
+        let limit = min(budget, wal.freeSpaceForMoves / managers)
         guard limit > 0 else { return }
         var left = limit
         replica(of: storage)?.moveEntries(outOfFilesBelow: target, within: &left)

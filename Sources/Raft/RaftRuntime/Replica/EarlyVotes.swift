@@ -15,12 +15,12 @@ struct EarlyVotes {
     /// Above the founders that start at a time; each asks once.
     private static let limit = 256
 
-    private let patience: Int64
+    private let timeout: Int64
     /// Oldest first.
     private var kept: [Early] = []
 
     /// - Parameter patience: Nanoseconds after which a candidate has asked again.
-    init(patience: Int64) { self.patience = patience }
+    init(timeout: Int64) { self.timeout = timeout }
 
     mutating func keep(_ message: Message, of group: UInt64, now: Int64) {
         switch message.body {
@@ -28,7 +28,7 @@ struct EarlyVotes {
         default: return
         }
         kept.removeAll {
-            now - $0.arrived > patience || ($0.group == group && $0.message.from == message.from)
+            now - $0.arrived > timeout || ($0.group == group && $0.message.from == message.from)
         }
         if kept.count == Self.limit { kept.removeFirst() }
         kept.append(Early(group: group, message: message, arrived: now))
@@ -37,7 +37,7 @@ struct EarlyVotes {
     /// What was asked in a group that starts now.
     mutating func take(_ group: UInt64, now: Int64) -> [Message] {
         guard !kept.isEmpty else { return [] }
-        let found = kept.filter { $0.group == group && now - $0.arrived <= patience }
+        let found = kept.filter { $0.group == group && now - $0.arrived <= timeout }
         kept.removeAll { $0.group == group }
         return found.map(\.message)
     }

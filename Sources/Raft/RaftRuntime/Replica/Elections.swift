@@ -126,7 +126,7 @@ struct Resignations {
     }
 
     /// A message of the group has arrived: in a later term it goes on without this replica.
-    mutating func heard(_ group: UInt64, _ term: Term) {
+    mutating func recordTerm(_ group: UInt64, _ term: Term) {
         guard !pending.isEmpty else { return }
         pending.removeAll { $0.group == group && term > $0.resignation.term }
     }

@@ -4,7 +4,7 @@ extension RaftStatus {
     /// The voters besides this replica that take what it sends, as its leader sees them.
     package var followersThatKeepUp: [PeerStatus] {
         peers.filter { peer in
-            peer.id != id && !peer.isLearner && peer.isHeard && peer.state == .replicate
+            peer.id != id && !peer.isLearner && peer.isResponsive && peer.state == .replicate
         }
     }
 }

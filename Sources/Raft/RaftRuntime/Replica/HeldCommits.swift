@@ -30,7 +30,8 @@ struct HeldCommits {
 extension PartitionReplica {
     /// Posts an append, at once or a little later.
     func sendAppend(_ message: Message, isEmpty: Bool, through manager: RaftReplicaManager) {
-        guard isEmpty && !tellsCommitsAtOnce && manager.config.commitDelayMilliseconds > 0 else {
+        guard isEmpty && !broadcastsCommitsImmediately && manager.config.commitDelayMilliseconds > 0
+        else {
             if !heldCommits.isEmpty { heldCommits.drop(for: message.to) }
             manager.post(message, of: group)
             return
@@ -40,7 +41,7 @@ extension PartitionReplica {
     }
 
     /// Posts what was held; nobody's entries came along.
-    func tellCommits() {
+    func broadcastCommits() {
         let messages = heldCommits.takeAll()
         guard !isStopped && !hasFailed else { return }
         for message in messages { manager.post(message, of: group) }

@@ -42,7 +42,7 @@ extension PartitionReplica {
         if case .appendResponse(let response) = message.body {
             manager.catchUp(of: message.from).received(response, by: self)
         }
-        if message.from == node.leader { silentTicks = 0 }
+        if message.from == node.leader { quiescedTicks = 0 }
         if !message.body.isRoutine { idleTicks = 0 }
         markDirty()
     }
@@ -67,7 +67,7 @@ extension PartitionReplica {
             // It has acknowledged nothing yet: this was on its way to who was here before.
             case .commitBeyondLog where storage.lastIndex == .zero: break
             case .commitBeyondLog(let commit, let last):
-                lostEnd(commit: commit, last: last, toldBy: message.from)
+                lostEnd(commit: commit, last: last, reportedBy: message.from)
             case .conflictsWithCommitted(let index, let commit):
                 fail(.logConflict(index: index, commit: commit))
             default: break
@@ -76,7 +76,7 @@ extension PartitionReplica {
     }
 
     /// The leader counts on entries that are gone, in a way recovery takes for a crash's.
-    private func lostEnd(commit: LogIndex, last: LogIndex, toldBy leader: ReplicaID) {
+    private func lostEnd(commit: LogIndex, last: LogIndex, reportedBy leader: ReplicaID) {
         CoverageMark.logEndLost.hit(group)
         guard let walStorage else {
             return fail(
@@ -84,7 +84,7 @@ extension PartitionReplica {
                 because: AcknowledgedEntriesLost(commit: commit, last: last)
             )
         }
-        let abstention = walStorage.lostEnd(in: node.term, of: id, toldBy: leader)
+        let abstention = walStorage.lostEnd(in: node.term, of: id, reportedBy: leader)
         node.goOnWithoutLostEntries(in: abstention.until, votingFor: abstention.votesFor)
         delegate?.replica(self, lostEntriesAfter: last, commit: commit)
     }
@@ -96,7 +96,7 @@ extension PartitionReplica {
             case .snapshot: manager.sending.offer(message, from: self)
             case .append(let append):
                 sendAppend(message, isEmpty: append.entries.isEmpty, through: manager)
-            case .heartbeatResponse where staysSilent(): break
+            case .heartbeatResponse where staysQuiesced(): break
             case .voteResponse(granted: true, _):
                 CoverageMark.voteGranted.hit()
                 manager.post(message, of: group)
@@ -113,7 +113,7 @@ extension PartitionReplica {
     /// could not serve, and nobody could be read from.
     private func isFull(under pressure: LoopPressure) -> Bool {
         mustWait(under: pressure) && (try? storage.term(at: node.commit)) == node.term
-            || waitsForRoom && (walStorage?.staged.payloadBytes ?? 0) >= Self.waitingBytes
+            || waitsForFreeSpace && (walStorage?.staged.payloadBytes ?? 0) >= Self.waitingBytes
     }
 
     private static let waitingBytes = 1 << 20
@@ -128,11 +128,11 @@ extension PartitionReplica {
     /// acknowledged.
     ///
     /// Some are, for the leader needs to hear of a majority.
-    private func staysSilent() -> Bool {
-        guard mustWait(under: manager.pressure) || waitsForRoom else { return false }
+    private func staysQuiesced() -> Bool {
+        guard mustWait(under: manager.pressure) || waitsForFreeSpace else { return false }
         let silence = UInt64(manager.config.electionTicks) / 2
-        guard manager.ticks >= lastAnswer + silence else { return true }
-        lastAnswer = manager.ticks
+        guard manager.ticks >= lastResponse + silence else { return true }
+        lastResponse = manager.ticks
         return false
     }
 }

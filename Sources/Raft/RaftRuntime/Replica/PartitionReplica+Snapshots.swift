@@ -49,7 +49,7 @@ extension PartitionReplica {
                 receiving.finished(in: manager)
                 installed(metadata)
             case .failure(let error as FileError):
-                if error.reason == .noSpace { CoverageMark.snapshotWaitsForRoom.hit() }
+                if error.reason == .noSpace { CoverageMark.snapshotWaitsForFreeSpace.hit() }
                 installRetry = manager.loop.schedule(after: delay) { [self] in
                     installRetry = nil
                     take(content.value, metadata, retryAfter: min(2 * delay, .seconds(2)))

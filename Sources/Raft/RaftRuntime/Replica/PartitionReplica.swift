@@ -61,19 +61,19 @@ public final class PartitionReplica: @unchecked Sendable {
     let dirty: DirtyReplicas
     var isDirty = false
     /// It has something to write that waits for room.
-    var waitsForRoom = false
+    var waitsForFreeSpace = false
     /// How often in a row the log could not be read for it.
     var readFailures = 0
     /// The tick in which it last answered a heartbeat meanwhile.
-    var lastAnswer: UInt64 = 0
+    var lastResponse: UInt64 = 0
     /// Whether it is among those that are ticked.
-    package internal(set) var isAwake = false
+    package internal(set) var isActive = false
     var election = ElectionPlace.outside
 
     // MARK: Time; see ReplicaTime
 
     /// Ticks since the leader was last heard of.
-    var silentTicks = 0
+    var quiescedTicks = 0
     /// Ticks since there was last something to do.
     var idleTicks = 0
     /// Whether it campaigns as soon as it may, instead of when its timeout is over.
@@ -87,7 +87,7 @@ public final class PartitionReplica: @unchecked Sendable {
     var heldCommits = HeldCommits()
     /// Whether the others learn of every commit without delay; see
     /// ``RaftConfig/commitDelayMilliseconds``.
-    package var tellsCommitsAtOnce = false
+    package var broadcastsCommitsImmediately = false
 
     // MARK: Membership
 
@@ -337,10 +337,10 @@ public final class PartitionReplica: @unchecked Sendable {
     ///
     /// Entries that too few replicas are there to commit, or that the state machine cannot make
     /// durable, would keep those files, and with them all that is written after by other groups.
-    func moveEntries(outOfFilesBelow file: UInt64, within room: inout Int) {
+    func moveEntries(outOfFilesBelow file: UInt64, within freeSpace: inout Int) {
         let cannotFlush = flushPressure == .flushFailing || flushPressure == .flushBlocked
         guard cannotFlush || hasFailed || storage.firstIndex > node.commit else { return }
-        if walStorage?.moveEntries(outOfFilesBelow: file, within: &room) == true {
+        if walStorage?.moveEntries(outOfFilesBelow: file, within: &freeSpace) == true {
             markDirty()
         }
     }
@@ -408,7 +408,7 @@ public final class PartitionReplica: @unchecked Sendable {
         if announcedTerm == nil { announceLeadership() }
         if !reads.isEmpty { serveReads() }
         delegate?.turnEnded(for: self)
-        if !isAwake && needsTicks { manager.keepAwake(self) }
+        if !isActive && needsTicks { manager.keepActive(self) }
         // What a snapshot brings counts once it is installed: until then a crash would lose it.
         if installing == nil, let walStorage {
             if walStorage.abstention != nil, !node.isAbstaining { walStorage.endAbstention() }
@@ -416,7 +416,7 @@ public final class PartitionReplica: @unchecked Sendable {
         }
         // While the disk is full it is a slow follower, which is sent only so much before it answers.
         if pressure.admission(of: writeKind) == .buffer, walStorage?.staged.hasLongEntry == true {
-            manager.waitForRoom(self)
+            manager.waitForFreeSpace(self)
             return nil
         }
         if let walStorage, walStorage.hasPending {
@@ -480,11 +480,11 @@ public final class PartitionReplica: @unchecked Sendable {
         var last = LogIndex.zero
         for entry in entries {
             last = entry.index
-            let answer = stateMachine.apply(entry)
+            let response = stateMachine.apply(entry)
             if entry.kind == .configuration { changeMembership(at: entry.index) }
             while let waiter = waiting.take(through: entry.index) {
                 let isOwn = waiter.term == entry.term
-                waiter.resume(isOwn ? .success(answer) : .failure(.outcomeUnknown))
+                waiter.resume(isOwn ? .success(response) : .failure(.outcomeUnknown))
             }
         }
         node.onApplied(last)
@@ -519,7 +519,7 @@ public final class PartitionReplica: @unchecked Sendable {
         }
         if soft.leader != nil, election != .outside { manager.electionEnded(self) }
         if soft.leader != announcedLeader, soft.leader != nil {
-            silentTicks = 0
+            quiescedTicks = 0
             isFirstInLine = false
         }
     }

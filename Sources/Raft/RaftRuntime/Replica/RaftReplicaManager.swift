@@ -25,11 +25,11 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// The dirty replicas that the turn works on; it swaps with `dirty`, so both keep their capacity.
     private var processing: [PartitionReplica] = []
     private var batches = TurnBatchPool()
-    private var awake: [PartitionReplica] = []
+    private var active: [PartitionReplica] = []
     private var holders: [PartitionReplica] = []
     private(set) lazy var reclaimBacklog = ReclaimBacklog(self)
     /// Replicas that have something to write for which the disk has no room.
-    var waitingForRoom: [PartitionReplica] = []
+    var waitingForFreeSpace: [PartitionReplica] = []
     /// What is kept of groups whose replica was removed from this node: term and vote.
     var removed: [UInt64: WALRaftStorage] = [:]
     /// The memory that holds applied entries until they are durable elsewhere; `nil`: unlimited.
@@ -40,14 +40,14 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// Called when nodes have come or gone, after the replicas have been told.
     package var onPeersChanged: (() -> Void)?
     /// Called when a group begins to be ticked.
-    package var onAwake: (() -> Void)?
+    package var onActive: (() -> Void)?
     /// Called once when the WAL can no longer be written.
     package var onLogPoisoned: ((any Error) -> Void)?
 
     private var outbox: Outbox
     private var elections: Elections
     private var resignations = Resignations()
-    private var earlyVotes = EarlyVotes(patience: .milliseconds(100))
+    private var earlyVotes = EarlyVotes(timeout: .milliseconds(100))
     package private(set) var peers = PeerView()
     private var lastReturns: [ReplicaID: Int64] = [:]
     let sending = SnapshotSenders()
@@ -154,7 +154,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         removed[group] = nil
         if let walStorage = replica.walStorage { reclaimBacklog.add(walStorage) }
         resignations.end(group)
-        if replica.needsTicks { keepAwake(replica) }
+        if replica.needsTicks { keepActive(replica) }
         if storage.hasPending { replica.markDirty() }
         let asked = earlyVotes.take(group, now: loop.clock.monotonicNanoseconds)
         if !asked.isEmpty {
@@ -199,7 +199,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         precondition(loop.isCurrent, "messages taken outside the loop")
         let pressure = pressure
         for message in messages where message.message.from == peer {
-            resignations.heard(message.group, message.message.term)
+            resignations.recordTerm(message.group, message.message.term)
             guard let replica = replicas[message.group] else {
                 metrics.strayMessages.increment()
                 let now = loop.clock.monotonicNanoseconds
@@ -217,9 +217,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
         replica.receiving.received(chunk, from: peer, for: replica)
     }
 
-    package func receive(_ answer: SnapshotAnswer, from peer: ReplicaID) {
+    package func receive(_ response: SnapshotResponse, from peer: ReplicaID) {
         precondition(loop.isCurrent, "a snapshot's answer taken outside the loop")
-        sending.received(answer, from: peer)
+        sending.received(response, from: peer)
     }
 
     // MARK: What leaves
@@ -240,13 +240,13 @@ package final class RaftReplicaManager: @unchecked Sendable {
         holders.append(replica)
         guard holders.count == 1 else { return }
         let delay = Int64.milliseconds(Int64(config.commitDelayMilliseconds))
-        _ = loop.schedule(after: delay) { [weak self] in self?.tellCommits() }
+        _ = loop.schedule(after: delay) { [weak self] in self?.broadcastCommits() }
     }
 
-    private func tellCommits() {
+    private func broadcastCommits() {
         let all = holders
         holders = []
-        for replica in all { replica.tellCommits() }
+        for replica in all { replica.broadcastCommits() }
     }
 
     // MARK: The turn
@@ -301,16 +301,16 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     // MARK: Time
 
-    func keepAwake(_ replica: PartitionReplica) {
-        guard !replica.isAwake else { return }
-        replica.isAwake = true
-        awake.append(replica)
+    func keepActive(_ replica: PartitionReplica) {
+        guard !replica.isActive else { return }
+        replica.isActive = true
+        active.append(replica)
         keepTime()
-        onAwake?()
+        onActive?()
     }
 
     /// Groups that are ticked.
-    package var awakeCount: Int { awake.count }
+    package var activeCount: Int { active.count }
 
     private func keepTime() {
         guard !keepsTime else { return }
@@ -329,16 +329,16 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     private func tick() {
         ticks += 1
-        if config.usesLeases && isLate { for replica in awake { replica.node.onClockStall() } }
+        if config.usesLeases && isLate { for replica in active { replica.node.onClockStall() } }
         lastTick = loop.clock.monotonicNanoseconds
         var place = 0
-        while place < awake.count {
-            let replica = awake[place]
+        while place < active.count {
+            let replica = active[place]
             replica.tick()
             if replica.mayRest() {
-                replica.isAwake = false
-                awake.swapAt(place, awake.count - 1)
-                awake.removeLast()
+                replica.isActive = false
+                active.swapAt(place, active.count - 1)
+                active.removeLast()
             } else {
                 place += 1
             }
@@ -349,7 +349,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         for (group, message) in resignations.due(ticks, every: UInt64(config.electionTicks)) {
             post(message, of: group)
         }
-        if !awake.isEmpty || !sending.isEmpty || !receivingSnapshots.isEmpty
+        if !active.isEmpty || !sending.isEmpty || !receivingSnapshots.isEmpty
             || !resignations.isEmpty
         {
             keepTime()
@@ -407,7 +407,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         precondition(loop.isCurrent, "peers changed outside the loop")
         let before = peers
         peers = view
-        let gone = before.heard.filter { !view.isHeard($0) } + restarted
+        let gone = before.livePeers.filter { !view.isResponsive($0) } + restarted
         let unlinked = before.linked.filter { !view.isLinked($0) }
         let back = view.linked.filter { !before.isLinked($0) || returned.contains($0) } + restarted
         guard !gone.isEmpty || !unlinked.isEmpty || !back.isEmpty else { return }
@@ -428,7 +428,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// What was sent to a peer may be lost.
     package func peerIsUnreachable(_ peer: ReplicaID) {
         precondition(loop.isCurrent, "a peer reported outside the loop")
-        for replica in awake { replica.peerIsUnreachable(peer) }
+        for replica in active { replica.peerIsUnreachable(peer) }
     }
 
     // MARK: After a restart
@@ -454,10 +454,10 @@ package final class RaftReplicaManager: @unchecked Sendable {
         let page = storage.entryPage(from: range.lowerBound, at: positions)
         reader.execute {
             var payloads: [ByteSlice] = []
-            var problem: (any Error)?
-            do { try page.read(from: wal, into: &payloads) } catch { problem = error }
+            var cause: (any Error)?
+            do { try page.read(from: wal, into: &payloads) } catch { cause = error }
             let read = payloads
-            let failure = problem
+            let failure = cause
             loop.execute {
                 let failed = range.lowerBound + read.count
                 if let failure, Self.mayPass(failure),

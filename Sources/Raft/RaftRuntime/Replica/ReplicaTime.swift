@@ -52,11 +52,11 @@ extension PartitionReplica {
         idleTicks += 1
         let config = manager.config
         if config.promotesLearners && hasLearners { promoteLearners() }
-        if config.quiesceTicks > 0, idleTicks >= config.quiesceTicks, fallSilent() { return }
+        if config.quiesceTicks > 0, idleTicks >= config.quiesceTicks, quiesce() { return }
         node.tick()
     }
 
-    private func fallSilent() -> Bool {
+    private func quiesce() -> Bool {
         let membership = node.membership
         guard !isAlone, isMajorityLinked(of: membership.voters) else { return false }
         let dead = membership.members.filter { $0 != id && !manager.peers.isLinked($0) }
@@ -81,21 +81,21 @@ extension PartitionReplica {
 
     private func tickFollower() {
         let config = manager.config
-        silentTicks += 1
-        if avoidsLeadership, silentTicks < 4 * config.electionTicks {
+        quiescedTicks += 1
+        if avoidsLeadership, quiescedTicks < 4 * config.electionTicks {
             let stagger = Int(id.rawValue % UInt64(config.electionTicks))
             node.setElectionTimeout(ticks: 4 * config.electionTicks + stagger)
         }
         // The core's timeouts are not shorter: before that it needs nobody's leave.
-        if silentTicks >= config.electionTicks && node.mayLead {
+        if quiescedTicks >= config.electionTicks && node.mayLead {
             guard manager.mayHoldElection(self) else { return }
-            if isFirstInLine && node.role == .preCandidate && silentTicks % 3 == 0 {
+            if isFirstInLine && node.role == .preCandidate && quiescedTicks % 3 == 0 {
                 // Those that were asked may not have known yet that the leader is gone.
                 node.campaign()
             }
         }
         node.tick()
-        if silentTicks % 3 == 0 { askForLeader() }
+        if quiescedTicks % 3 == 0 { askForLeader() }
     }
 
     /// Who knows no leader and cannot campaign would not be heard of by one that is quiescent.
@@ -106,7 +106,7 @@ extension PartitionReplica {
         } else {
             asked = node.mayLead ? [] : node.membership.voters
         }
-        for peer in asked where peer != id && manager.peers.isHeard(peer) {
+        for peer in asked where peer != id && manager.peers.isResponsive(peer) {
             manager.post(wakeUp(peer), of: group)
         }
     }
@@ -138,13 +138,13 @@ extension PartitionReplica {
         }
         node.forgetLeader()
         let candidates = node.membership.voters.filter {
-            $0 != peer && ($0 == id || manager.peers.isHeard($0))
+            $0 != peer && ($0 == id || manager.peers.isResponsive($0))
         }
         isFirstInLine =
             !avoidsLeadership && !candidates.isEmpty
             && candidates[Int(group % UInt64(candidates.count))] == id
         let config = manager.config
-        silentTicks = isFirstInLine ? config.electionTicks : config.electionTicks / 2
+        quiescedTicks = isFirstInLine ? config.electionTicks : config.electionTicks / 2
         if isFirstInLine && node.mayLead && manager.mayHoldElection(self) { node.campaign() }
         markDirty()
     }
@@ -181,7 +181,7 @@ extension PartitionReplica {
         if isStopped || hasFailed || isAlone { return reads.isEmpty || isStopped || hasFailed }
         guard node.isQuiescent, reads.isEmpty else { return false }
         if node.role == .leader { return true }
-        if let leader = node.leader, manager.peers.isHeard(leader) { return true }
+        if let leader = node.leader, manager.peers.isResponsive(leader) { return true }
         node.wake()
         return false
     }

@@ -20,7 +20,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     /// Retries of the sender after which nobody is expected to go on.
-    private static let patience: UInt64 = 30
+    private static let timeout: UInt64 = 30
 
     private var transfer: Transfer?
     /// Complete and handed to the core.
@@ -45,7 +45,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             if current.metadata == metadata && current.content == content {
                 transfer?.message = message
                 transfer?.lastActivity = now
-                return answer(replica)
+                return respond(replica)
             }
             // Who offers another has given up the one before.
             guard
@@ -73,12 +73,12 @@ final class SnapshotReceiver: @unchecked Sendable {
             lastActivity: now
         )
         manager.snapshotIsUnderWay(to: replica)
-        answer(replica)
+        respond(replica)
     }
 
     private func isForsaken(_ transfer: Transfer, in manager: RaftReplicaManager) -> Bool {
-        let patience = Self.patience * UInt64(manager.config.snapshotRetryTicks)
-        return manager.ticks > transfer.lastActivity + patience
+        let timeout = Self.timeout * UInt64(manager.config.snapshotRetryTicks)
+        return manager.ticks > transfer.lastActivity + timeout
     }
 
     private func refuse(
@@ -87,13 +87,13 @@ final class SnapshotReceiver: @unchecked Sendable {
         of peer: ReplicaID,
         to replica: PartitionReplica
     ) {
-        answer(replica, metadata, content, to: peer, 0, isRefused: true)
+        respond(replica, metadata, content, to: peer, 0, isRefused: true)
     }
 
     /// Says how much there is of what is under way.
-    private func answer(_ replica: PartitionReplica) {
+    private func respond(_ replica: PartitionReplica) {
         guard let transfer else { return }
-        answer(
+        respond(
             replica,
             transfer.metadata,
             transfer.content,
@@ -102,7 +102,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         )
     }
 
-    private func answer(
+    private func respond(
         _ replica: PartitionReplica,
         _ metadata: SnapshotMetadata,
         _ content: UInt64,
@@ -110,7 +110,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         _ received: UInt64,
         isRefused: Bool = false
     ) {
-        let answer = SnapshotAnswer(
+        let response = SnapshotResponse(
             group: replica.group,
             index: metadata.index,
             term: metadata.term,
@@ -118,7 +118,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             received: received,
             isRefused: isRefused
         )
-        replica.manager.send(.snapshotAnswer(answer), to: peer)
+        replica.manager.send(.snapshotResponse(response), to: peer)
     }
 
     // MARK: Content
@@ -132,7 +132,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         if !current.isWriting { return write(chunk, for: replica) }
         // A probe is answered at once: with a slow disk the sender is not to give up.
         guard chunk.isLast || !chunk.bytes.isEmpty, current.queued.count < SnapshotWindow.maxChunks
-        else { return answer(replica) }
+        else { return respond(replica) }
         transfer?.queued.append(chunk)
     }
 
@@ -142,7 +142,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         let (received, count) = (current.sink.received, UInt64(chunk.bytes.count))
         guard chunk.offset <= received,
             received - chunk.offset < count || chunk.isLast && received - chunk.offset == count
-        else { return answer(replica) }
+        else { return respond(replica) }
         transfer?.isWriting = true
         let (end, isLast) = (chunk.offset + count, chunk.isLast)
         let bytes = chunk.bytes.dropFirst(Int(received - chunk.offset))
@@ -158,7 +158,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func refuse(_ chunk: SnapshotChunk, of peer: ReplicaID, to replica: PartitionReplica) {
         // The last piece may come again while the whole is taken over.
         guard arrived == nil else { return }
-        let answer = SnapshotAnswer(
+        let response = SnapshotResponse(
             group: chunk.group,
             index: chunk.index,
             term: chunk.term,
@@ -166,7 +166,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             received: 0,
             isRefused: true
         )
-        replica.manager.send(.snapshotAnswer(answer), to: peer)
+        replica.manager.send(.snapshotResponse(response), to: peer)
     }
 
     private func written(
@@ -181,7 +181,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             abandon(in: replica.manager)
             return refuse(current.metadata, current.content, of: current.message.from, to: replica)
         }
-        answer(replica)
+        respond(replica)
         guard isLast else { return writeQueued(for: replica) }
         transfer = nil
         arrived = (current.metadata, current.sink)

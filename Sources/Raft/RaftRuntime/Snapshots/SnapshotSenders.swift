@@ -167,24 +167,24 @@ final class SnapshotSenders: @unchecked Sendable {
 
     // MARK: Responses
 
-    func received(_ answer: SnapshotAnswer, from peer: ReplicaID) {
+    func received(_ response: SnapshotResponse, from peer: ReplicaID) {
         guard
             let transfer = started.first(where: {
-                $0.peer == peer && $0.replica.group == answer.group
-                    && $0.content?.metadata.index == answer.index
-                    && $0.content?.metadata.term == answer.term
-                    && $0.content?.source.contentID == answer.content
+                $0.peer == peer && $0.replica.group == response.group
+                    && $0.content?.metadata.index == response.index
+                    && $0.content?.metadata.term == response.term
+                    && $0.content?.source.contentID == response.content
             }), let byteCount = transfer.content?.source.byteCount
         else { return }
         transfer.lastActivity = transfer.manager.ticks
-        guard !answer.isRefused else { return refused(transfer) }
-        guard answer.received <= byteCount else { return fail(transfer) }
+        guard !response.isRefused else { return refused(transfer) }
+        guard response.received <= byteCount else { return fail(transfer) }
         (transfer.tries, transfer.wasRefused) = (0, false)
         transfer.replica.snapshotAdvances(peer)
         if transfer.window == nil {
-            transfer.window = SnapshotWindow(from: answer.received)
-        } else if transfer.window?.received != answer.received {
-            transfer.window?.acknowledged(answer.received, now: transfer.now)
+            transfer.window = SnapshotWindow(from: response.received)
+        } else if transfer.window?.received != response.received {
+            transfer.window?.acknowledged(response.received, now: transfer.now)
             transfer.delivery = .sent
         } else if transfer.delivery == .probed {
             transfer.delivery = .leftStream
@@ -360,7 +360,7 @@ extension PartitionReplica {
         node.status.peers.compactMap { peer -> LogIndex? in
             if peer.isSentSnapshot { return manager.sending.indexSent(to: peer.id, of: self) }
             let isConnected = peer.state == .replicate || peer.match >= storage.base.index
-            return peer.id != id && peer.isHeard && isConnected ? peer.match : nil
+            return peer.id != id && peer.isResponsive && isConnected ? peer.match : nil
         }.min()
     }
 

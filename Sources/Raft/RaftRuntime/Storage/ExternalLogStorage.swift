@@ -38,14 +38,14 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
 
     /// Whether it holds no more than ``initialize(voters:_:)`` writes, and so no vote or entry.
     var isUnused: Bool {
-        let (first, state) = (WALRaftStorage.foundersBase, storage.hardState)
+        let (first, state) = (WALRaftStorage.bootstrapBase, storage.hardState)
         return lastIndex == base.index && lastIndex <= first.index && state.term <= first.term
             && state.vote == nil
     }
 
     /// Makes it the durable log of a new group, or with `nil` of a replica that joins one.
     func initialize(voters: [ReplicaID]?, _ done: @escaping (Result<Void, any Error>) -> Void) {
-        let (index, term) = WALRaftStorage.foundersBase
+        let (index, term) = WALRaftStorage.bootstrapBase
         let base =
             voters.map { SnapshotMetadata(index: index, term: term, membership: .init(voters: $0)) }
             ?? SnapshotMetadata(index: .zero, term: .zero, membership: Membership())

@@ -114,7 +114,7 @@ package final class RecoveredGroups: @unchecked Sendable {
         of group: UInt64,
         membership: Membership,
         isNew: Bool
-    ) throws(RecoveryProblem) -> WALRaftStorage {
+    ) throws(RecoveryError) -> WALRaftStorage {
         guard let storage = storages.removeValue(forKey: group) else {
             return try unknown(group, membership, isNew: isNew)
         }
@@ -129,7 +129,7 @@ package final class RecoveredGroups: @unchecked Sendable {
 
     /// Keeps what there is: without it, and the damage gone with its file, the next start would take
     /// what the state machine has for all there ever was.
-    private func refuse(_ storage: WALRaftStorage) -> RecoveryProblem {
+    private func refuse(_ storage: WALRaftStorage) -> RecoveryError {
         storage.refuse()
         putBack(storage)
         return .damaged(group: storage.group, damage)
@@ -151,7 +151,7 @@ package final class RecoveredGroups: @unchecked Sendable {
         _ group: UInt64,
         _ membership: Membership,
         isNew: Bool
-    ) throws(RecoveryProblem) -> WALRaftStorage {
+    ) throws(RecoveryError) -> WALRaftStorage {
         let storage = WALRaftStorage(group: group, membership: membership)
         storage.replica = replica
         guard !isNew && (isLogNew || !damage.isEmpty) else { return storage }
@@ -194,7 +194,7 @@ package final class RecoveredGroups: @unchecked Sendable {
 }
 
 /// Why a replica cannot start from what its node's WAL has.
-package enum RecoveryProblem: Error, Equatable, CustomStringConvertible {
+package enum RecoveryError: Error, Equatable, CustomStringConvertible {
     /// Entries it acknowledged may be gone, and nobody else has them.
     case damaged(group: UInt64, [WALDamage])
     /// The WAL was new, and the group was not.

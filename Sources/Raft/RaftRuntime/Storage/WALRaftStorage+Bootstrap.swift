@@ -15,7 +15,7 @@ extension WALRaftStorage {
         as replica: ReplicaID? = nil
     ) -> WALRaftStorage {
         let storage = WALRaftStorage(group: group, membership: membership)
-        let (index, term) = foundersBase
+        let (index, term) = bootstrapBase
         storage.hardState = HardState(
             term: max(term, voted),
             vote: voted > term ? replica : nil,
@@ -26,12 +26,12 @@ extension WALRaftStorage {
     }
 
     /// What a group's first members start after.
-    package static var foundersBase: (index: LogIndex, term: Term) { (LogIndex(1), Term(1)) }
+    package static var bootstrapBase: (index: LogIndex, term: Term) { (LogIndex(1), Term(1)) }
 
     /// Whether this is a first member's log as it began: the replica may have voted, but has
     /// acknowledged nothing.
     package var isAsFounded: Bool {
-        base.index == Self.foundersBase.index && lastIndex == base.index
+        base.index == Self.bootstrapBase.index && lastIndex == base.index
             && hardState.commit <= base.index && abstention == nil && !isInDoubt
     }
 

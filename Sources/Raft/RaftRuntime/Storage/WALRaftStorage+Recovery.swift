@@ -376,7 +376,7 @@ extension WALRaftStorage {
     func lostEnd(
         in term: Term,
         of replica: ReplicaID,
-        toldBy leader: ReplicaID
+        reportedBy leader: ReplicaID
     ) -> Abstention {
         let other = otherOfTwo(than: replica, from: lastIndex)
         let fence = Term(term.rawValue + Self.lostVotes)

@@ -17,14 +17,14 @@ extension WALRaftStorage {
         reader: Worker
     ) async -> Bool {
         guard !isInDoubt, window.indices.allSatisfy({ window[$0].position != nil }),
-            neededBytes <= min(wal.bytesLeftToMove, wal.roomToMove)
+            neededBytes <= min(wal.bytesLeftToMove, wal.freeSpaceForMoves)
         else { return false }
         stageState()
         var written = await Self.write(takeStaged(), in: wal, on: loop)
         var index = firstIndex
         // Where entries were counts until all of them are durable where they go.
         while written != nil, index <= lastIndex {
-            guard wal.roomToMove > 0 else { return false }
+            guard wal.freeSpaceForMoves > 0 else { return false }
             let page = await readPage(from: index, in: wal, reader: reader)
             guard !page.isEmpty else { return false }
             let positions = await Self.write(page, in: wal, on: loop)

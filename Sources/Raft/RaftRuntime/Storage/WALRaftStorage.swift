@@ -260,18 +260,18 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     ///   - file: A sequence of the WAL.
     ///   - room: Bytes that may be written; less what is.
     /// - Returns: Whether something is to be written; not while they are fetched or on their way.
-    func moveEntries(outOfFilesBelow file: UInt64, within room: inout Int) -> Bool {
+    func moveEntries(outOfFilesBelow file: UInt64, within freeSpace: inout Int) -> Bool {
         guard !isMoving, !window.isEmpty, let position = window[firstIndex].position,
             position.file < file
         else { return false }
         let bytes = window.indices.reduce(0) { $0 + byteCount(at: $1) }
-        guard bytes <= room else { return false }
+        guard bytes <= freeSpace else { return false }
         if let missing = window.indices.first(where: { !window[$0].isLoaded }) {
             startFetching(missing..<lastIndex + 1)
             return false
         }
         CoverageMark.entriesMoved.hit()
-        room -= bytes
+        freeSpace -= bytes
         isMoving = true
         staged.expectMovedEntries()
         stageEntries(from: firstIndex)

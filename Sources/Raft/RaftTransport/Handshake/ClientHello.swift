@@ -26,11 +26,11 @@ enum ClientHello {
         var count = 0
         var wanted = headerBytes
         while count < wanted {
-            let room = UnsafeMutableRawBufferPointer(
+            let freeSpace = UnsafeMutableRawBufferPointer(
                 start: block.start + count,
                 count: block.capacity - count
             )
-            let read = try await socket.read(into: room)
+            let read = try await socket.read(into: freeSpace)
             guard read > 0 else { throw GreetingError.ended }
             count += read
             if count >= headerBytes { wanted = min(recordBytes(block), block.capacity) }

@@ -16,7 +16,7 @@ enum Envelope {
     /// `C7` and "CHRONIK", a caller's.
     static let hello: UInt64 = 0xc743_4852_4f4e_494b
     /// `C7` and "chronik", an answer's.
-    static let answer: UInt64 = 0xc763_6872_6f6e_696b
+    static let response: UInt64 = 0xc763_6872_6f6e_696b
     /// `C7` and "secrets", of the steps of a ``SecretExchange``.
     static let secret: UInt64 = 0xc773_6563_7265_7473
     /// `C7` and "stamped", of the steps of a ``StampExchange``.

@@ -90,26 +90,26 @@ struct Hello: Equatable {
 /// | … | 8 | of a duplicate: the incarnation of the other that goes by the caller's id, or 0 |
 /// | … | 1 | length of the id of that other's data directory |
 /// | … | … | that id, UTF-8 |
-struct HelloAnswer: Equatable {
+struct HelloResponse: Equatable {
     var versions: ClosedRange<UInt8>
     var refusal: HandshakeRefusal.Reason?
-    var answering: NodeIdentity
-    var rival: NodeLife?
+    var responder: NodeIdentity
+    var rival: PeerIncarnation?
 
     var bytes: ByteSlice {
         var writer = ByteWriter(capacity: 64)
         writer.write(versions.lowerBound)
         writer.write(versions.upperBound)
         writer.write(refusal?.rawValue ?? 0)
-        writer.write(answering.node.rawValue)
-        writer.write(answering.incarnation)
-        writer.write(short: answering.cluster)
+        writer.write(responder.node.rawValue)
+        writer.write(responder.incarnation)
+        writer.write(short: responder.cluster)
         writer.write(rival?.incarnation ?? 0)
         writer.write(short: rival?.directory ?? "")
-        return Envelope.seal(Envelope.answer, writer.finishContiguous())
+        return Envelope.seal(Envelope.response, writer.finishContiguous())
     }
 
-    static func read(_ content: ByteSlice) throws(GreetingError) -> HelloAnswer {
+    static func read(_ content: ByteSlice) throws(GreetingError) -> HelloResponse {
         do {
             var reader = ByteReader(content)
             let versions = try reader.readVersions()
@@ -119,15 +119,15 @@ struct HelloAnswer: Equatable {
             let node = ReplicaID(try reader.read(UInt64.self))
             let incarnation = try reader.read(UInt64.self)
             let cluster = try reader.readShort()
-            let rival = NodeLife(
+            let rival = PeerIncarnation(
                 incarnation: try reader.read(),
                 directory: try reader.readShort()
             )
-            return HelloAnswer(
+            return HelloResponse(
                 versions: versions,
                 refusal: refusal,
-                answering: NodeIdentity(cluster: cluster, node: node, incarnation: incarnation),
-                rival: rival == NodeLife() ? nil : rival
+                responder: NodeIdentity(cluster: cluster, node: node, incarnation: incarnation),
+                rival: rival == PeerIncarnation() ? nil : rival
             )
         } catch {
             throw .malformed
@@ -139,16 +139,16 @@ extension HandshakeRefusal {
     init(
         _ reason: Reason,
         of hello: Hello,
-        by answer: HelloAnswer
+        by response: HelloResponse
     ) {
         self.init(
             reason: reason,
             caller: hello.caller,
             called: hello.called,
-            answering: answer.answering,
+            responder: response.responder,
             callerVersions: hello.versions,
-            answeringVersions: answer.versions,
-            rival: answer.rival
+            responderVersions: response.versions,
+            rival: response.rival
         )
     }
 }

@@ -69,12 +69,12 @@ package enum MemberCall {
             try await socket.write(ByteRope(hello.bytes))
             try await SecretExchange(secret: secret, hello: hello, socket: socket, reader: reader)
                 .runAsCaller()
-            let answer = try HelloAnswer.read(
-                try await reader.greeting(Envelope.answer, from: socket)
+            let response = try HelloResponse.read(
+                try await reader.greeting(Envelope.response, from: socket)
             )
-            guard answer.refusal == nil else { throw Failure.unsupported }
+            guard response.refusal == nil else { throw Failure.unsupported }
             try await write(.call, request, to: socket)
-            return try await read(.answer, reader, from: socket)
+            return try await read(.response, reader, from: socket)
         } catch  where error is GreetingError || error is NetworkError {
             throw Failure.noResponse
         }
@@ -87,18 +87,18 @@ package enum MemberCall {
         _ socket: Socket,
         _ reader: FrameReader
     ) async throws {
-        let answer = HelloAnswer(
+        let reply = HelloResponse(
             versions: ProtocolVersion.spoken,
-            answering: configuration.identity
+            responder: configuration.identity
         )
-        try await socket.write(ByteRope(answer.bytes))
+        try await socket.write(ByteRope(reply.bytes))
         let request = try await read(.call, reader, from: socket)
         let response = service.exchange(request) { host in
             guard let stage = configuration.stage else { return true }
             return (stage as? any HostCheckingStage)?.isOf(socket, host: host) ?? false
         }
         guard let response else { throw GreetingError.malformed }
-        try await write(.answer, response, to: socket)
+        try await write(.response, response, to: socket)
     }
 
     private static func connect(

@@ -24,13 +24,15 @@ package struct NodeIdentity: Hashable, Sendable, CustomStringConvertible {
         self.directory = directory
     }
 
-    var life: NodeLife { NodeLife(incarnation: incarnation, directory: directory) }
+    var peerIncarnation: PeerIncarnation {
+        PeerIncarnation(incarnation: incarnation, directory: directory)
+    }
 
     package var description: String { "node \(node) of cluster \(cluster)" }
 }
 
 /// One process of a node: when it started, and on which disk.
-package struct NodeLife: Hashable, Sendable, CustomStringConvertible {
+package struct PeerIncarnation: Hashable, Sendable, CustomStringConvertible {
     /// 0 if it is not known.
     package var incarnation: UInt64
     /// Empty if it is not known.
@@ -70,33 +72,33 @@ package struct HandshakeRefusal: Error, Equatable, Sendable, CustomStringConvert
     package var caller: NodeIdentity
     /// Whom the caller meant to reach.
     package var called: ReplicaID
-    package var answering: NodeIdentity
+    package var responder: NodeIdentity
     /// Versions of the protocol that the caller and the answering node speak.
     package var callerVersions: ClosedRange<UInt8>
-    package var answeringVersions: ClosedRange<UInt8>
+    package var responderVersions: ClosedRange<UInt8>
     /// Of a duplicate, whom the answering node knows under the caller's id.
-    package var rival: NodeLife?
+    package var rival: PeerIncarnation?
 
     package var description: String {
         switch reason {
         case .wrongCluster:
-            "node \(caller.node) is of cluster \(caller.cluster), but node \(answering.node) of "
-                + "cluster \(answering.cluster)"
+            "node \(caller.node) is of cluster \(caller.cluster), but node \(responder.node) of "
+                + "cluster \(responder.cluster)"
         case .wrongNode:
-            "node \(caller.node) called node \(called), but node \(answering.node) answered"
+            "node \(caller.node) called node \(called), but node \(responder.node) answered"
         case .unknownPeer:
-            "node \(caller.node) is not known to node \(answering.node) of cluster "
-                + answering.cluster
+            "node \(caller.node) is not known to node \(responder.node) of cluster "
+                + responder.cluster
         case .duplicateNode:
-            "node \(caller.node) \(caller.life) called node \(answering.node), but another process "
+            "node \(caller.node) \(caller.peerIncarnation) called node \(responder.node), but another process "
                 + "uses its id" + (rival.map { ": node \(caller.node) \($0)" } ?? "")
         case .unsupportedVersion:
             "node \(caller.node) speaks versions \(callerVersions) of the protocol, node "
-                + "\(answering.node) \(answeringVersions)"
+                + "\(responder.node) \(responderVersions)"
         case .wrongDirectory:
-            "node \(answering.node) refuses the data directory of node \(caller.node)"
+            "node \(responder.node) refuses the data directory of node \(caller.node)"
         case .unknownStream:
-            "node \(caller.node) wants a stream that node \(answering.node) does not know"
+            "node \(caller.node) wants a stream that node \(responder.node) does not know"
         }
     }
 }

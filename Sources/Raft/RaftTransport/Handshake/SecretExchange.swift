@@ -35,7 +35,7 @@ enum SecretError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// The mutual challenge-response between a ``Hello`` and its ``HelloAnswer``.
+/// The mutual challenge-response between a ``Hello`` and its ``HelloResponse``.
 ///
 /// | step | from | content of the envelope |
 /// |---|---|---|

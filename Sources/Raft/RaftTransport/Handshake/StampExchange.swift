@@ -20,17 +20,19 @@ struct StampExchange {
     }
 
     /// Returns the called node's answer; `earlier` is this node's stamp from before its hello.
-    func runAsCaller(of peer: ReplicaID, after earlier: ByteSlice?) async throws -> HelloAnswer {
+    func runAsCaller(of peer: ReplicaID, after earlier: ByteSlice?) async throws -> HelloResponse {
         var stamp: ByteSlice?
         if let verifier, try await reader.nextMagic(from: socket) == Envelope.stamp {
             stamp = try await reader.greeting(Envelope.stamp, from: socket)
             try await send(verifier.stamp(for: peer))
         }
-        let answer = try HelloAnswer.read(try await reader.greeting(Envelope.answer, from: socket))
-        if stamp != nil || answer.refusal == nil {
+        let response = try HelloResponse.read(
+            try await reader.greeting(Envelope.response, from: socket)
+        )
+        if stamp != nil || response.refusal == nil {
             try verifier?.verify(peer, stamp: stamp, after: earlier)
         }
-        return answer
+        return response
     }
 
     /// Returns why the caller is refused, if it is.

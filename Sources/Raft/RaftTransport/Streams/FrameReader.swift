@@ -85,11 +85,11 @@ final class FrameReader {
         block.start.copyMemory(from: buffer.start + start, byteCount: filled)
         consume(filled)
         while filled < length {
-            let room = UnsafeMutableRawBufferPointer(
+            let freeSpace = UnsafeMutableRawBufferPointer(
                 start: block.start + filled,
                 count: length - filled
             )
-            let count = try await socket.read(into: room)
+            let count = try await socket.read(into: freeSpace)
             guard count > 0 else { throw FrameError.cutShort }
             arrived += UInt64(count)
             filled += count
@@ -113,11 +113,11 @@ final class FrameReader {
                 buffer.start.copyMemory(from: buffer.start + start, byteCount: end - start)
                 (start, end) = (0, end - start)
             }
-            let room = UnsafeMutableRawBufferPointer(
+            let freeSpace = UnsafeMutableRawBufferPointer(
                 start: buffer.start + end,
                 count: buffer.capacity - end
             )
-            let read = try await socket.read(into: room)
+            let read = try await socket.read(into: freeSpace)
             guard read > 0 else { return false }
             arrived += UInt64(read)
             end += read

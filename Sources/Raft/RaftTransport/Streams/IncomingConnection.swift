@@ -14,10 +14,10 @@ import Synchronization
 actor IncomingConnection: LoopActor {
     nonisolated let loop: EventLoop
     /// When something arrived, to within the time between two looks; for the door.
-    nonisolated let lastHeard = Atomic<Int64>(0)
+    nonisolated let lastContact = Atomic<Int64>(0)
 
     private let context: TransportContext
-    private let door: Door
+    private let inbound: InboundConnections
     private let reader: FrameReader
     private let address: String
     private var socket: Socket
@@ -26,20 +26,25 @@ actor IncomingConnection: LoopActor {
     private var predecessors: [IncomingConnection] = []
     private var lastArrived: UInt64 = 0
     private var lastReceipt: UInt64 = 0
-    private var silentSince: Int64
-    private var isAnswering = false
+    private var idleSince: Int64
+    private var isResponding = false
 
-    init(_ socket: Socket, on loop: EventLoop, context: TransportContext, door: Door) {
+    init(
+        _ socket: Socket,
+        on loop: EventLoop,
+        context: TransportContext,
+        inbound: InboundConnections
+    ) {
         self.socket = socket
         self.loop = loop
         self.context = context
-        self.door = door
+        self.inbound = inbound
         address = socket.peer
         reader = FrameReader(
             limit: context.configuration.maxFrameBytes,
             bufferBytes: FrameReader.greetingBufferBytes
         )
-        silentSince = loop.clock.monotonicNanoseconds
+        idleSince = loop.clock.monotonicNanoseconds
     }
 
     private static let bufferBytes = 32 << 10
@@ -65,7 +70,7 @@ actor IncomingConnection: LoopActor {
             }
         }
         await end()
-        if let hello { door.left(self, hello.caller.node) }
+        if let hello { inbound.left(self, hello.caller.node) }
     }
 
     // MARK: Greeting
@@ -79,7 +84,7 @@ actor IncomingConnection: LoopActor {
         }
         defer {
             timer.cancel()
-            door.endHandshake(of: self)
+            inbound.endHandshake(of: self)
         }
         do {
             guard try await isOurs() else { return nil }
@@ -104,15 +109,15 @@ actor IncomingConnection: LoopActor {
             )
             let (refusal, rival, cause) = try await admit(hello, stamps)
             guard !isEnding else { return nil }
-            let answer = HelloAnswer(
+            let response = HelloResponse(
                 versions: stamps.versions,
                 refusal: refusal,
-                answering: context.identity,
+                responder: context.identity,
                 rival: rival
             )
-            try await socket.write(ByteRope(answer.bytes))
+            try await socket.write(ByteRope(response.bytes))
             guard let refusal else { return hello }
-            report(HandshakeRefusal(refusal, of: hello, by: answer), cause)
+            report(HandshakeRefusal(refusal, of: hello, by: response), cause)
             return nil
         } catch {
             throw hasTimedOut ? GreetingError.timedOut : error
@@ -123,7 +128,7 @@ actor IncomingConnection: LoopActor {
     private func isOurs() async throws -> Bool {
         if let stage = context.configuration.stage {
             try await expect(.tls)
-            if let take = door.takesHTTP2 {
+            if let take = inbound.takesHTTP2 {
                 let hello = try await ClientHello.read(from: socket)
                 if ClientHello.offersHTTP2(hello) {
                     handOver(hello, to: take)
@@ -139,7 +144,7 @@ actor IncomingConnection: LoopActor {
         case .http2:
             // What comes out of a stage is no descriptor that could be given away: whoever wants
             // HTTP/2 inside of TLS has to say so in the hello.
-            guard context.configuration.stage == nil, let take = door.takesHTTP2 else {
+            guard context.configuration.stage == nil, let take = inbound.takesHTTP2 else {
                 throw GreetingError.notChronik
             }
             handOver(ByteSlice(), to: take)
@@ -164,19 +169,19 @@ actor IncomingConnection: LoopActor {
     private func admit(
         _ hello: Hello,
         _ stamps: StampExchange
-    ) async throws -> (HandshakeRefusal.Reason?, rival: NodeLife?, cause: PeerRefusal?) {
+    ) async throws -> (HandshakeRefusal.Reason?, rival: PeerIncarnation?, cause: PeerRefusal?) {
         if context.configuration.members?.isRemoved(directory: hello.caller.directory) == true {
             return (.unknownPeer, nil, nil)
         }
-        if let reason = hello.refusal(at: context.identity, knows: door.knows) {
-            return (reason, reason == .duplicateNode ? context.identity.life : nil, nil)
+        if let reason = hello.refusal(at: context.identity, knows: inbound.knows) {
+            return (reason, reason == .duplicateNode ? context.identity.peerIncarnation : nil, nil)
         }
         if let (reason, cause) = try await stamps.runAsCalled(by: hello) {
             return (reason, nil, cause)
         }
         let now = loop.clock.monotonicNanoseconds
-        lastHeard.store(now, ordering: .relaxed)
-        switch door.admit(self, hello, now: now) {
+        lastContact.store(now, ordering: .relaxed)
+        switch inbound.admit(self, hello, now: now) {
         case .refused(let reason, let rival): return (reason, rival, nil)
         case .closed:
             isEnding = true
@@ -212,7 +217,7 @@ actor IncomingConnection: LoopActor {
         let greetingBytes = reader.arrived
         lastArrived = greetingBytes
         lastReceipt = greetingBytes
-        silentSince = loop.clock.monotonicNanoseconds
+        idleSince = loop.clock.monotonicNanoseconds
         look(after: greetingBytes)
         while let frame = try await reader.frame(from: socket), !isEnding {
             guard stream.carries(frame.kind) else {
@@ -237,25 +242,25 @@ actor IncomingConnection: LoopActor {
         let now = loop.clock.monotonicNanoseconds
         if reader.arrived != lastArrived {
             lastArrived = reader.arrived
-            silentSince = now
-            lastHeard.store(now, ordering: .relaxed)
-        } else if now - silentSince >= context.configuration.stallNanoseconds {
+            idleSince = now
+            lastContact.store(now, ordering: .relaxed)
+        } else if now - idleSince >= context.configuration.stallNanoseconds {
             context.metrics.stalls.increment()
             socket.close()
             return
         }
-        if lastArrived != lastReceipt && !isAnswering {
+        if lastArrived != lastReceipt && !isResponding {
             lastReceipt = lastArrived
-            isAnswering = true
+            isResponding = true
             let receipt = FrameCodec.receipt(lastArrived - greetingBytes)
-            Task.immediate(executorPreference: loop) { await self.answer(receipt) }
+            Task.immediate(executorPreference: loop) { await self.respond(receipt) }
         }
         look(after: greetingBytes)
     }
 
-    private func answer(_ receipt: ByteRope) async {
+    private func respond(_ receipt: ByteRope) async {
         // Whoever reads finds out when the connection is gone.
         try? await socket.write(receipt)
-        isAnswering = false
+        isResponding = false
     }
 }

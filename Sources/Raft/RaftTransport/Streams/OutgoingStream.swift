@@ -34,7 +34,7 @@ actor OutgoingStream: LoopActor {
     private var unsent: (batch: SendQueue.Batch, rest: ByteRope)?
     private var pause: UnsafeContinuation<Void, Never>?
     /// Whether the peer's own call ends the wait.
-    private var isPatient = false
+    private var isBackingOff = false
 
     init(
         to peer: ReplicaID,
@@ -123,12 +123,12 @@ actor OutgoingStream: LoopActor {
 
     /// The peer has just connected to this node: it is there.
     func peerIsAlive() {
-        if !isPatient { endPause() }
+        if !isBackingOff { endPause() }
     }
 
     private func failed(_ error: any Error) {
         context.metrics.connectFailures.increment()
-        isPatient = error is HandshakeRefusal || error is SecretError
+        isBackingOff = error is HandshakeRefusal || error is SecretError
         if error is SecretError { context.metrics.secretFailures.increment() }
         if let refusal = error as? HandshakeRefusal {
             context.metrics.refused(refusal.reason, byUs: false)
@@ -157,7 +157,7 @@ actor OutgoingStream: LoopActor {
             }
         }
         timer?.cancel()
-        isPatient = false
+        isBackingOff = false
     }
 
     private func endPause() {
@@ -234,9 +234,9 @@ actor OutgoingStream: LoopActor {
                 reader: link.reader
             )
             .runAsCaller()
-            let answer = try await stamps.runAsCaller(of: peer, after: earlier)
-            if let reason = answer.refusal {
-                throw HandshakeRefusal(reason, of: hello, by: answer)
+            let response = try await stamps.runAsCaller(of: peer, after: earlier)
+            if let reason = response.refusal {
+                throw HandshakeRefusal(reason, of: hello, by: response)
             }
             return link
         } catch {

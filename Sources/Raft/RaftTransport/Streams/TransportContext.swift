@@ -59,9 +59,9 @@ extension PeerFrame.Stream {
     func carries(_ kind: FrameHeader.Kind) -> Bool {
         switch kind {
         case .messages: self == .messages
-        case .beat: self == .liveness
-        case .snapshotChunk, .snapshotAnswer: self == .snapshots
-        case .call, .answer: self == .calls
+        case .heartbeat: self == .liveness
+        case .snapshotChunk, .snapshotResponse: self == .snapshots
+        case .call, .response: self == .calls
         case .keepAlive: true
         case .receipt: false
         }

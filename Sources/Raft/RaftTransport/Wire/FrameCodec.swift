@@ -27,12 +27,12 @@ enum FrameCodec {
     static func encode(_ frame: PeerFrame, _ body: (FrameHeader.Kind, ByteRope) -> Void) {
         switch frame {
         case .messages(let messages): encode(messages, body)
-        case .beat(let beat):
+        case .beat(let heartbeat):
             var writer = ByteWriter(capacity: 64)
-            writer.write(number: beat.sequence)
-            writer.write(number: beat.answered)
-            writer.write(number: beat.incarnation)
-            body(.beat, writer.finish())
+            writer.write(number: heartbeat.sequence)
+            writer.write(number: heartbeat.acknowledged)
+            writer.write(number: heartbeat.incarnation)
+            body(.heartbeat, writer.finish())
         case .snapshotChunk(let chunk):
             var writer = ByteWriter(capacity: 64)
             writer.write(UInt8(chunk.isLast ? 1 : 0))
@@ -43,20 +43,20 @@ enum FrameCodec {
             writer.write(number: chunk.offset)
             writer.write(chunk.bytes)
             body(.snapshotChunk, writer.finish())
-        case .snapshotAnswer(let answer):
+        case .snapshotAnswer(let response):
             var writer = ByteWriter(capacity: 64)
-            writer.write(UInt8(answer.isRefused ? 1 : 0))
-            writer.write(number: answer.group)
-            writer.write(number: answer.index.rawValue)
-            writer.write(number: answer.term.rawValue)
-            writer.write(number: answer.content)
-            writer.write(number: answer.received)
-            body(.snapshotAnswer, writer.finish())
+            writer.write(UInt8(response.isRefused ? 1 : 0))
+            writer.write(number: response.group)
+            writer.write(number: response.index.rawValue)
+            writer.write(number: response.term.rawValue)
+            writer.write(number: response.content)
+            writer.write(number: response.received)
+            body(.snapshotResponse, writer.finish())
         case .call(let call):
             body(.call, encode(call.operation, call.id, call.payload))
-        case .answer(let answer):
-            let first: UInt8 = answer.isRefused ? 1 : 0
-            body(.answer, encode(first, answer.id, ByteRope(answer.payload)))
+        case .answer(let response):
+            let first: UInt8 = response.isRefused ? 1 : 0
+            body(.response, encode(first, response.id, ByteRope(response.payload)))
         }
     }
 
@@ -100,27 +100,27 @@ enum FrameCodec {
     ) throws(FrameError) -> PeerFrame? {
         switch kind {
         case .messages: return .messages(try MessageReader.read(body))
-        case .beat:
+        case .heartbeat:
             var reader = BodyReader(body)
-            let beat = NodeBeat(
+            let heartbeat = NodeHeartbeat(
                 sequence: try reader.number(),
-                answered: try reader.number(),
+                acknowledged: try reader.number(),
                 incarnation: try reader.number()
             )
             try reader.end()
-            return .beat(beat)
+            return .heartbeat(heartbeat)
         case .snapshotChunk: return .snapshotChunk(try snapshotChunk(body))
-        case .snapshotAnswer: return .snapshotAnswer(try snapshotAnswer(body))
+        case .snapshotResponse: return .snapshotResponse(try snapshotResponse(body))
         case .call:
             var reader = BodyReader(body)
             let operation = try reader.byte()
             let id = try reader.number()
             return .call(PeerCall(id: id, operation: operation, payload: try reader.rest()))
-        case .answer:
+        case .response:
             var reader = BodyReader(body)
             let isRefused = try flag(&reader)
             let id = try reader.number()
-            return .answer(PeerAnswer(id: id, isRefused: isRefused, payload: try reader.rest()))
+            return .response(PeerResponse(id: id, isRefused: isRefused, payload: try reader.rest()))
         case .receipt, .keepAlive: return nil
         }
     }
@@ -139,10 +139,10 @@ enum FrameCodec {
         )
     }
 
-    private static func snapshotAnswer(_ body: ByteSlice) throws(FrameError) -> SnapshotAnswer {
+    private static func snapshotResponse(_ body: ByteSlice) throws(FrameError) -> SnapshotResponse {
         var reader = BodyReader(body)
         let isRefused = try flag(&reader)
-        let answer = SnapshotAnswer(
+        let response = SnapshotResponse(
             group: try reader.number(),
             index: LogIndex(try reader.number()),
             term: Term(try reader.number()),
@@ -151,7 +151,7 @@ enum FrameCodec {
             isRefused: isRefused
         )
         try reader.end()
-        return answer
+        return response
     }
 
     private static func flag(_ reader: inout BodyReader) throws(FrameError) -> Bool {

@@ -16,15 +16,15 @@ struct FrameHeader: Equatable {
     /// What a body holds; the numbers are on the wire.
     enum Kind: UInt8, CaseIterable {
         case messages = 0
-        case beat = 1
+        case heartbeat = 1
         case snapshotChunk = 2
-        case snapshotAnswer = 3
+        case snapshotResponse = 3
         /// How many bytes have arrived, from the side that receives.
         case receipt = 4
         /// Nothing to say, but alive.
         case keepAlive = 5
         case call = 6
-        case answer = 7
+        case response = 7
     }
 
     var kind: Kind

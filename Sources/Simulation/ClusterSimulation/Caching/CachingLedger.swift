@@ -21,7 +21,7 @@ final class CachingLedger {
     /// For a clock that runs slow, and for the disk.
     private static let slack = Int64.milliseconds(700)
     /// They can keep a node from syncing in time.
-    private static let stalls: ClusterFaults = [.pauses, .upsets, .fullDisks, .syncErrors]
+    private static let stalls: ClusterFaults = [.pauses, .targeted, .fullDisks, .syncErrors]
 
     /// Those that get `write.caching`; at least one other stays without, unless there is only one.
     let topics: [String]
@@ -90,7 +90,7 @@ final class CachingLedger {
             replicas[group]?[node.id] = .crashed(at: time, isAbstaining: true)
         case (.cacheAbstention, _):
             world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "node \(node.id) stopped cleanly, and group \(group) abstains"
             )
         case (.electionWon, _): countCrashes(in: group)
@@ -124,9 +124,9 @@ final class CachingLedger {
     private func lost(from offset: Int64, in group: UInt64) {
         guard let place = place(of: group), lastLosses[place]?.lowerBound != offset else { return }
         guard let crash = majorityCrashes.removeValue(forKey: group) else {
-            return world.report(.wrongAnswer, "\(place) records a loss, and no majority crashed")
+            return world.report(.wrongResponse, "\(place) records a loss, and no majority crashed")
         }
-        world.tell("\(place) may have lost records from \(offset) on")
+        world.narrate("\(place) may have lost records from \(offset) on")
         let offsets = offset..<offset + TopicWriteCaching.flushMessages
         let age = .milliseconds(TopicWriteCaching.syncMilliseconds) + Self.slack
         let since = world.faults.isDisjoint(with: Self.stalls) ? crash - age : .min

@@ -13,7 +13,7 @@ struct CachingWorkload: @unchecked Sendable {
 
     /// They end a process at any moment, on any node.
     private static let crashes: ClusterFaults = [
-        .kills, .powerCuts, .blackouts, .upsets, .syncErrors, .fullDisks, .tornFlushes,
+        .kills, .powerCuts, .blackouts, .targeted, .syncErrors, .fullDisks, .tornFlushes,
         .interruptedWrites, .diskMistakes, .indexDamage, .upgrades, .wrongSettings,
         .unequalSettings,
     ]
@@ -82,7 +82,7 @@ struct CachingWorkload: @unchecked Sendable {
                     reported[place] = offsets
                 }
                 if reported == ledger.lastLosses { return }
-                world.tell("node \(node.id) reports the losses of \(reported.keys.sorted())")
+                world.narrate("node \(node.id) reports the losses of \(reported.keys.sorted())")
             }
             await client.pause(upTo: .seconds(2))
         }

@@ -55,8 +55,8 @@ final class Configurer: @unchecked Sendable {
         resource.configs = [config]
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        let answer = await client.ask(client.controller, request, version: 0, within: .seconds(3))
-        if answer?.responses.first?.errorCode == 0 {
+        let response = await client.ask(client.controller, request, version: 0, within: .seconds(3))
+        if response?.responses.first?.errorCode == 0 {
             acknowledged[setting] = value
         } else {
             open[setting, default: []].insert(value)

@@ -60,10 +60,10 @@ final class GroupMember: @unchecked Sendable {
         if let coordinator { return coordinator }
         var request = FindCoordinatorRequest()
         request.key = group
-        guard let answer = await client.ask(client.anyNode, request, version: 2),
-            answer.errorCode == 0, answer.nodeId >= 0
+        guard let response = await client.ask(client.anyNode, request, version: 2),
+            response.errorCode == 0, response.nodeId >= 0
         else { return nil }
-        coordinator = answer.nodeId
+        coordinator = response.nodeId
         return coordinator
     }
 
@@ -79,7 +79,7 @@ final class GroupMember: @unchecked Sendable {
     /// Clients do not expect every API to tell them that the coordinator is loading.
     private func expectNotLoading(_ code: Int16, _ api: APIKey) {
         guard ErrorCode(rawValue: code) == .coordinatorLoadInProgress else { return }
-        world.report(.wrongAnswer, "\(name): \(api) says that the coordinator is loading")
+        world.report(.wrongResponse, "\(name): \(api) says that the coordinator is loading")
     }
 
     // MARK: Joining
@@ -96,22 +96,22 @@ final class GroupMember: @unchecked Sendable {
         way.metadata = subscription
         request.protocols = [way]
         guard
-            let answer = await client.ask(node, request, version: 5, within: .seconds(12))
+            let response = await client.ask(node, request, version: 5, within: .seconds(12))
         else {
             coordinator = nil
             return false
         }
-        if answer.errorCode == ErrorCode.memberIdRequired.rawValue {
-            memberID = answer.memberId
+        if response.errorCode == ErrorCode.memberIdRequired.rawValue {
+            memberID = response.memberId
             return await join(node)
         }
-        guard answer.errorCode == 0 else {
-            note(answer.errorCode)
+        guard response.errorCode == 0 else {
+            note(response.errorCode)
             return false
         }
-        memberID = answer.memberId
-        generation = answer.generationId
-        return await sync(node, answer)
+        memberID = response.memberId
+        generation = response.generationId
+        return await sync(node, response)
     }
 
     private var subscription: ByteSlice {
@@ -147,18 +147,18 @@ final class GroupMember: @unchecked Sendable {
             }
         }
         guard
-            let answer = await client.ask(node, request, version: 3, within: .seconds(12))
+            let response = await client.ask(node, request, version: 3, within: .seconds(12))
         else {
             coordinator = nil
             return false
         }
-        guard answer.errorCode == 0 else {
-            expectNotLoading(answer.errorCode, .syncGroup)
-            note(answer.errorCode)
+        guard response.errorCode == 0 else {
+            expectNotLoading(response.errorCode, .syncGroup)
+            note(response.errorCode)
             return false
         }
-        guard let assigned = decode(answer.assignment) else {
-            world.report(.wrongAnswer, "\(name): an assignment that no leader made")
+        guard let assigned = decode(response.assignment) else {
+            world.report(.wrongResponse, "\(name): an assignment that no leader made")
             return false
         }
         world.counts.rebalances += 1
@@ -242,12 +242,12 @@ final class GroupMember: @unchecked Sendable {
         request.memberId = memberID
         request.topics = topics
         for (place, offset) in written { record(.invoke, place, offset) }
-        guard let answer = await client.ask(node, request, version: 7) else {
+        guard let response = await client.ask(node, request, version: 7) else {
             for (place, offset) in written { record(.unknown, place, offset) }
             return .findCoordinator
         }
         var step = Step.stay
-        let codes = answer.topics.flatMap { topic in
+        let codes = response.topics.flatMap { topic in
             topic.partitions.map { (topic.name, $0.partitionIndex, $0.errorCode) }
         }
         for (place, offset) in written {
@@ -315,12 +315,12 @@ final class GroupMember: @unchecked Sendable {
         request.groupId = group
         request.generationId = generation
         request.memberId = memberID
-        guard let answer = await client.ask(node, request, version: 3) else {
+        guard let response = await client.ask(node, request, version: 3) else {
             return .findCoordinator
         }
-        expectNotLoading(answer.errorCode, .heartbeat)
-        note(answer.errorCode)
-        switch ErrorCode(rawValue: answer.errorCode) {
+        expectNotLoading(response.errorCode, .heartbeat)
+        note(response.errorCode)
+        switch ErrorCode(rawValue: response.errorCode) {
         case .some(.none): return .stay
         case .rebalanceInProgress, .illegalGeneration, .unknownMemberId: return .join
         default: return .findCoordinator
@@ -359,10 +359,10 @@ enum CommittedOffsets {
             return topic
         }
         client.world.record(.asksCommitted(process: process, group: group))
-        guard let answer = await client.ask(node, request, version: 5), answer.errorCode == 0
+        guard let response = await client.ask(node, request, version: 5), response.errorCode == 0
         else { return nil }
         var found: [(TopicPartition, Int64)] = []
-        for topic in answer.topics {
+        for topic in response.topics {
             for part in topic.partitions {
                 guard part.errorCode == 0 else { return nil }
                 let place = TopicPartition(topic: topic.name, partition: part.partitionIndex)

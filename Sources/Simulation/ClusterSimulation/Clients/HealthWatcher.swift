@@ -44,7 +44,7 @@ final class HealthWatcher: @unchecked Sendable {
             findings.formIntersection(await unreadable(in: node.image))
         }
         guard let place = findings.map(\.place).min(), !world.isOver else { return }
-        world.report(.wrongAnswer, "node \(node.id) says healthy while \(place) cannot be read")
+        world.report(.wrongResponse, "node \(node.id) says healthy while \(place) cannot be read")
     }
 
     private func unreadable(in image: MetadataImage) async -> Set<Finding> {

@@ -7,7 +7,7 @@ import Simulator
 /// What every simulated client has: connections to the nodes, and what they said of the cluster.
 final class KafkaClient: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    static let patience = Int64.seconds(10)
+    static let timeout = Int64.seconds(10)
 
     let name: String
     let loop: EventLoop
@@ -79,7 +79,7 @@ final class KafkaClient: @unchecked Sendable {
             address,
             on: loop,
             clientID: name,
-            complain: { world.report(.wrongAnswer, "\(name): \($0)") }
+            complain: { world.report(.wrongResponse, "\(name): \($0)") }
         )
     }
 
@@ -88,7 +88,7 @@ final class KafkaClient: @unchecked Sendable {
         _ node: Int32,
         _ request: Request,
         version: Int16,
-        within nanoseconds: Int64 = patience
+        within nanoseconds: Int64 = timeout
     ) async -> Request.Response? {
         guard let connection = await connection(to: node) else { return nil }
         return await ask(connection, of: node, request, version: version, within: nanoseconds)
@@ -100,16 +100,16 @@ final class KafkaClient: @unchecked Sendable {
         of node: Int32,
         _ request: Request,
         version: Int16,
-        within nanoseconds: Int64 = patience
+        within nanoseconds: Int64 = timeout
     ) async -> Request.Response? {
         do {
-            let answer = try await connection.call(request, version: version, within: nanoseconds)
-            world.counts.answered += 1
-            return answer
+            let response = try await connection.call(request, version: version, within: nanoseconds)
+            world.counts.responseCount += 1
+            return response
         } catch is WireConnection.Disconnected {
             return nil
         } catch {
-            world.report(.wrongAnswer, "\(name): \(Request.apiKey) of node \(node): \(error)")
+            world.report(.wrongResponse, "\(name): \(Request.apiKey) of node \(node): \(error)")
             return nil
         }
     }
@@ -133,19 +133,21 @@ final class KafkaClient: @unchecked Sendable {
             }
         }
         request.allowAutoTopicCreation = false
-        guard let answer = await ask(node ?? anyNode, request, version: 9) else { return nil }
-        if answer.controllerId > 0 { world.controller = answer.controllerId }
-        for topic in answer.topics {
+        guard let response = await ask(node ?? anyNode, request, version: 9) else { return nil }
+        if response.controllerId > 0 { world.controller = response.controllerId }
+        for topic in response.topics {
             guard let name = topic.name else { continue }
             for partition in topic.partitions {
                 let place = TopicPartition(topic: name, partition: partition.partitionIndex)
                 guard partition.leaderEpoch >= epochs[place] ?? -1 else { continue }
-                if partition.leaderId >= 0 { world.counts.heard(partition.leaderEpoch, of: place) }
+                if partition.leaderId >= 0 {
+                    world.counts.recordEpoch(partition.leaderEpoch, of: place)
+                }
                 epochs[place] = partition.leaderEpoch
                 leaders[place] = partition.leaderId >= 0 ? partition.leaderId : nil
             }
         }
-        return answer
+        return response
     }
 
     /// The leader of a partition as far as is known; asks when it is not.

@@ -9,7 +9,7 @@ final class Observer: @unchecked Sendable {
     private let node: SimulatedNode
     private let client: KafkaClient
     private struct Mark: Equatable {
-        let life: Int
+        let incarnation: Int
         let low: Int64
         let high: Int64
     }
@@ -35,12 +35,13 @@ final class Observer: @unchecked Sendable {
     }
 
     private func look() async {
-        let life = node.incarnation
-        guard let answer = await client.refresh(at: node.id), node.incarnation == life else {
+        let incarnation = node.incarnation
+        guard let response = await client.refresh(at: node.id), node.incarnation == incarnation
+        else {
             return
         }
         var places: [TopicPartition] = []
-        for topic in answer.topics {
+        for topic in response.topics {
             // The undo workload uses names again, and moves log starts back.
             guard let name = topic.name, !name.hasPrefix("__"), !UndoWorkload.owns(name) else {
                 continue
@@ -60,16 +61,16 @@ final class Observer: @unchecked Sendable {
         }
         for place in places {
             guard let found = await ReplicaView.watermarks(client, node.id, place),
-                node.incarnation == life
+                node.incarnation == incarnation
             else { continue }
-            let mark = Mark(life: life, low: found.low, high: found.high)
+            let mark = Mark(incarnation: incarnation, low: found.low, high: found.high)
             guard seen[place] != mark, client.world.staysPut(place, on: node.id) else { continue }
             seen[place] = mark
             client.world.record(
                 .watermark(
                     process: client.name,
                     node: node.id,
-                    incarnation: life,
+                    incarnation: incarnation,
                     place,
                     low: found.low,
                     high: found.high

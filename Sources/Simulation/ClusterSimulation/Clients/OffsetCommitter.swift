@@ -42,14 +42,14 @@ final class OffsetCommitter: @unchecked Sendable {
         var request = FindCoordinatorRequest()
         request.key = group
         guard
-            let answer = await client.ask(
+            let response = await client.ask(
                 client.anyNode,
                 request,
                 version: 2,
                 within: .seconds(2)
-            ), answer.errorCode == 0, answer.nodeId >= 0
+            ), response.errorCode == 0, response.nodeId >= 0
         else { return nil }
-        coordinator = answer.nodeId
+        coordinator = response.nodeId
         return coordinator
     }
 
@@ -68,8 +68,8 @@ final class OffsetCommitter: @unchecked Sendable {
         request.memberId = ""
         request.topics = [topic]
         record(.invoke)
-        let answer = await client.ask(node, request, version: 7)
-        guard answer?.topics.first?.partitions.first?.errorCode == 0 else {
+        let response = await client.ask(node, request, version: 7)
+        guard response?.topics.first?.partitions.first?.errorCode == 0 else {
             record(.unknown)
             coordinator = nil
             return false

@@ -27,8 +27,8 @@ final class Operator: @unchecked Sendable {
         while !world.areProducersEnding {
             await client.rest(upTo: pace)
             // A long run must not end with hundreds of them.
-            let isCrowded = world.plan.isLong && passing.count >= Self.mostPassing
-            switch isCrowded ? 3 : client.generator.below(12) {
+            let isOverLimit = world.plan.isLong && passing.count >= Self.mostPassing
+            switch isOverLimit ? 3 : client.generator.below(12) {
             case 0..<3 where passing.count < Self.mostPassing:
                 lastNumber += 1
                 let count = Int32(1 + client.generator.below(3))
@@ -84,8 +84,8 @@ final class Operator: @unchecked Sendable {
         configs: [(name: String, value: String)]
     ) async -> Bool {
         let request = Self.creation(name, partitions, replicas: replicas, configs)
-        guard let answer = await client.ask(client.controller, request, version: 5),
-            let code = answer.topics.first?.errorCode
+        guard let response = await client.ask(client.controller, request, version: 5),
+            let code = response.topics.first?.errorCode
         else { return false }
         world.counts.topics += 1
         switch ErrorCode(rawValue: code) {
@@ -94,8 +94,8 @@ final class Operator: @unchecked Sendable {
             return true
         case .topicAlreadyExists: return true
         case let error:
-            let words = answer.topics.first?.errorMessage ?? "no message"
-            world.tell("\(name) is not created: \(error ?? .unknownServerError), \(words)")
+            let words = response.topics.first?.errorMessage ?? "no message"
+            world.narrate("\(name) is not created: \(error ?? .unknownServerError), \(words)")
             return false
         }
     }
@@ -158,9 +158,9 @@ final class Operator: @unchecked Sendable {
         var request = AlterPartitionReassignmentsRequest()
         request.topics = [entry]
         request.timeoutMs = 8_000
-        let answer = await client.ask(client.controller, request, version: 0)
-        let code = answer?.responses.first?.partitions.first?.errorCode
-        world.tell(
+        let response = await client.ask(client.controller, request, version: 0)
+        let code = response?.responses.first?.partitions.first?.errorCode
+        world.narrate(
             "\(place) is to move to"
                 + " \(partition.replicas?.description ?? "where it was"): \(Self.word(for: code))"
         )
@@ -183,7 +183,7 @@ final class Operator: @unchecked Sendable {
         await configureSoon(topic, plan.configs)
         guard plan.course == .interrupted else { return }
         await client.rest(upTo: .seconds(3))
-        guard !world.isMended else { return }
+        guard !world.isHealed else { return }
         await configureSoon(topic, TieringPlan.ending)
         await configureSoon(topic, plan.configs)
     }
@@ -200,8 +200,8 @@ final class Operator: @unchecked Sendable {
         _ configs: [(name: String, value: String)]
     ) async -> Bool {
         let request = Self.alteration(type, name, configs)
-        let answer = await client.ask(client.controller, request, version: 0)
-        return answer?.responses.first?.errorCode == 0
+        let response = await client.ask(client.controller, request, version: 0)
+        return response?.responses.first?.errorCode == 0
     }
 
     static func alteration(

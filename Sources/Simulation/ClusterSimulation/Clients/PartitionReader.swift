@@ -80,8 +80,8 @@ final class PartitionReader: @unchecked Sendable {
             maxBytes: maxBytes
         )
         request.isolationLevel = readsCommitted ? 1 : 0
-        let answer = await client.ask(node, request, version: 11)
-        return await accept(answer?.responses.first?.partitions.first, from: node)
+        let response = await client.ask(node, request, version: 11)
+        return await accept(response?.responses.first?.partitions.first, from: node)
     }
 
     /// Takes a node's response to a fetch from ``position``; `nil` when there was none.
@@ -137,7 +137,7 @@ final class PartitionReader: @unchecked Sendable {
         }
         if readsCommitted, next > max(position, part.lastStableOffset) {
             client.world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "\(process) read \(place) up to \(next); it is stable up to \(part.lastStableOffset)"
             )
         }
@@ -152,8 +152,8 @@ final class PartitionReader: @unchecked Sendable {
     /// What was deleted is passed over; a node that is behind is asked again later.
     private func lookUpStart(at node: Int32) async {
         let request = Self.lookup(-2, in: place)
-        guard let answer = await client.ask(node, request, version: 5),
-            let found = answer.topics.first?.partitions.first, found.errorCode == 0
+        guard let response = await client.ask(node, request, version: 5),
+            let found = response.topics.first?.partitions.first, found.errorCode == 0
         else {
             client.forgetLeader(of: place)
             return

@@ -18,7 +18,7 @@ final class ProducerLane: @unchecked Sendable {
     }
 
     /// What an answer, or none, means for what was sent.
-    private enum Answer {
+    private enum ProduceOutcome {
         case acknowledged(offset: Int64)
         /// It is there, but where is not known any more.
         case known
@@ -150,8 +150,8 @@ final class ProducerLane: @unchecked Sendable {
     }
 
     private func send(_ batch: Batch, _ node: Int32, _ connection: WireConnection) async {
-        let answer = await produce(batch, at: node, connection)
-        settle(batch, answer)
+        let response = await produce(batch, at: node, connection)
+        settle(batch, response)
         inFlight -= 1
         changed()
     }
@@ -161,8 +161,8 @@ final class ProducerLane: @unchecked Sendable {
         while let batch = pending.first {
             await findWay()
             guard let way else { continue }
-            let answer = await produce(batch, at: way.node, way.connection)
-            settle(batch, answer)
+            let response = await produce(batch, at: way.node, way.connection)
+            settle(batch, response)
             if pending.first?.baseSequence == batch.baseSequence {
                 await client.pause(upTo: .milliseconds(200))
             }
@@ -170,8 +170,8 @@ final class ProducerLane: @unchecked Sendable {
         mustSendAgain = false
     }
 
-    private func settle(_ batch: Batch, _ answer: Answer) {
-        switch answer {
+    private func settle(_ batch: Batch, _ response: ProduceOutcome) {
+        switch response {
         case .acknowledged(let offset):
             for (index, id) in batch.ids.enumerated() {
                 end(.ok, id, offset < 0 ? -1 : offset + Int64(index))
@@ -216,20 +216,20 @@ final class ProducerLane: @unchecked Sendable {
         _ batch: Batch,
         at node: Int32,
         _ connection: WireConnection
-    ) async -> Answer {
+    ) async -> ProduceOutcome {
         let request = request(for: batch)
         if producer.acks == .none {
             try? connection.sendSilently(request, version: 9)
             await client.pause(upTo: .milliseconds(1))
             return .nothing
         }
-        guard let answer = await client.ask(connection, of: node, request, version: 9) else {
+        guard let response = await client.ask(connection, of: node, request, version: 9) else {
             return .nothing
         }
-        guard let part = answer.responses.first?.partitionResponses.first,
+        guard let part = response.responses.first?.partitionResponses.first,
             part.index == place.partition
         else {
-            world.report(.wrongAnswer, "\(producer.name): no answer for \(place)")
+            world.report(.wrongResponse, "\(producer.name): no answer for \(place)")
             return .nothing
         }
         return meaning(of: part, batch)
@@ -238,7 +238,7 @@ final class ProducerLane: @unchecked Sendable {
     private func meaning(
         of part: ProduceResponse.PartitionProduceResponse,
         _ batch: Batch
-    ) -> Answer {
+    ) -> ProduceOutcome {
         let error = ErrorCode(rawValue: part.errorCode) ?? .unknownServerError
         switch error {
         case .none: return .acknowledged(offset: part.baseOffset)
@@ -252,7 +252,7 @@ final class ProducerLane: @unchecked Sendable {
         default:
             // Also OUT_OF_ORDER_SEQUENCE_NUMBER behind a refused batch: see `RefusedBatches`.
             world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "\(producer.name) gets \(error) for \(place) sequence \(batch.baseSequence):"
                     + " \(part.errorMessage ?? "no message")"
             )

@@ -17,8 +17,8 @@ enum ReplicaView {
         var request = PartitionReader.request(place, own, waitMilliseconds: 0, maxBytes: 1)
         request.maxBytes = 1
         guard
-            let answer = await client.ask(node, request, version: 11, within: .seconds(5)),
-            let part = answer.responses.first?.partitions.first
+            let response = await client.ask(node, request, version: 11, within: .seconds(5)),
+            let part = response.responses.first?.partitions.first
         else { return nil }
         switch ErrorCode(rawValue: part.errorCode) {
         case .some(.none), .offsetOutOfRange, .notLeaderOrFollower:
@@ -64,8 +64,8 @@ enum ReplicaView {
         waitMilliseconds: Int32
     ) async -> [ByteSlice]? {
         let request = PartitionReader.request(place, offset, waitMilliseconds: waitMilliseconds)
-        guard let answer = await client.ask(node, request, version: 11),
-            let part = answer.responses.first?.partitions.first, part.errorCode == 0
+        guard let response = await client.ask(node, request, version: 11),
+            let part = response.responses.first?.partitions.first, part.errorCode == 0
         else { return nil }
         return split(part.records?.joined() ?? ByteSlice())
     }

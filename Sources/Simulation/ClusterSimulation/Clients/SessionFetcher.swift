@@ -93,7 +93,7 @@ final class SessionFetcher: @unchecked Sendable {
         guard let response = await client.ask(node, request, version: 11) else { return nil }
         // A session ends with its connection, and the next fetch opens another.
         if ![0, ErrorCode.fetchSessionIdNotFound.rawValue].contains(response.errorCode) {
-            client.world.report(.wrongAnswer, "\(client.name): fetch error \(response.errorCode)")
+            client.world.report(.wrongResponse, "\(client.name): fetch error \(response.errorCode)")
         }
         if response.errorCode == 0, response.sessionId != 0 {
             let epoch = session.epoch + 1

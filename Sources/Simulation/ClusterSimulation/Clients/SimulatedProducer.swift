@@ -77,10 +77,10 @@ final class SimulatedProducer: @unchecked Sendable {
         var request = InitProducerIdRequest()
         request.transactionalId = nil
         request.transactionTimeoutMs = 60_000
-        guard let answer = await client.ask(client.anyNode, request, version: 4),
-            answer.errorCode == 0
+        guard let response = await client.ask(client.anyNode, request, version: 4),
+            response.errorCode == 0
         else { return false }
-        producerID = answer.producerId
+        producerID = response.producerId
         client.world.producerStarted(name, id: producerID)
         return true
     }

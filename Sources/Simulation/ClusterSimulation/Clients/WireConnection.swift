@@ -16,7 +16,7 @@ package final class WireConnection: @unchecked Sendable {
     private var isWriting = false
     package private(set) var isClosed = false
     private var nextCorrelationID: Int32 = 1
-    private var waiting: [(id: Int32, answer: UnsafeContinuation<ByteSlice?, Never>)] = []
+    private var waiting: [(id: Int32, response: UnsafeContinuation<ByteSlice?, Never>)] = []
     private var input: [UInt8] = []
     /// Answers that fit no question; there must be none.
     let complain: (String) -> Void
@@ -45,7 +45,7 @@ package final class WireConnection: @unchecked Sendable {
             clientID,
             complain
         )
-        Task(executorPreference: loop) { await connection.readAnswers() }
+        Task(executorPreference: loop) { await connection.readResponses() }
         return connection
     }
 
@@ -85,7 +85,7 @@ package final class WireConnection: @unchecked Sendable {
         socket.close()
         let all = waiting
         waiting = []
-        for waiter in all { waiter.answer.resume(returning: nil) }
+        for waiter in all { waiter.response.resume(returning: nil) }
     }
 
     private func send<Request: KafkaRequest>(_ request: Request, _ version: Int16) throws -> Int32 {
@@ -128,7 +128,7 @@ package final class WireConnection: @unchecked Sendable {
         isWriting = false
     }
 
-    private func readAnswers() async {
+    private func readResponses() async {
         let storage = ByteStorage(capacity: 64 << 10)
         let buffer = UnsafeMutableRawBufferPointer(start: storage.start, count: storage.capacity)
         while !isClosed {
@@ -154,7 +154,7 @@ package final class WireConnection: @unchecked Sendable {
                 return close()
             }
             waiting.removeFirst()
-            first.answer.resume(returning: frame)
+            first.response.resume(returning: frame)
         }
         input.removeFirst(start)
     }

@@ -41,7 +41,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     /// Called each time its process ends.
     var onEnd: ((_ isClean: Bool) -> Void)?
     /// Why it did not start.
-    private(set) var problem: String?
+    private(set) var failure: String?
     private(set) var isWiped = false
     /// It has a disk that is not its own, on which it must not start.
     var isMisplaced = false
@@ -74,7 +74,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     }
     private var pastClock = ClockError()
     /// Told what happens to it.
-    var tell: (String) -> Void = { _ in }
+    var narrate: (String) -> Void = { _ in }
 
     init(
         _ id: Int32,
@@ -128,11 +128,11 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     func start() {
         precondition(!isRunning, "node \(id) is started twice")
         if !disk.isOn { disk.powerOn() }
-        (node, problem) = (nil, nil)
+        (node, failure) = (nil, nil)
         incarnation += 1
         state = .starting
         startedAt = simulation.clock.monotonicNanoseconds
-        let life = incarnation
+        let lifetime = incarnation
         let platform = SimulatedPlatform(
             simulation,
             host: host,
@@ -151,21 +151,21 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         Task(executorPreference: platform.loops[0]) { [self, settings] in
             do {
                 let started = try await Node.start(settings, on: platform)
-                guard incarnation == life else { return }
+                guard incarnation == lifetime else { return }
                 (node, state, onLogGone) = (started, .up, nil)
                 if isWiped && mayBeReplaced { (isWiped, isReplaced) = (false, true) }
-                tell("node \(id) is up")
+                narrate("node \(id) is up")
                 onUp?()
             } catch {
-                guard incarnation == life, platform.isOn else { return }
+                guard incarnation == lifetime, platform.isOn else { return }
                 end("did not start: \(error)")
                 if isRefusalOfLevel(error) {
                     maxFeatureLevel = .newest
                     return
                 }
-                problem = "\(error)"
-                if case NodeProblem.removed = error { isRemoved = true }
-                if case NodeProblem.logGoneOf = error { onLogGone.take()?() }
+                failure = "\(error)"
+                if case NodeError.removed = error { isRemoved = true }
+                if case NodeError.logGoneOf = error { onLogGone.take()?() }
             }
         }
     }
@@ -173,9 +173,9 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     /// Whether it went back to a lower level too late; its operator then upgrades it again.
     private func isRefusalOfLevel(_ error: any Error) -> Bool {
         guard runningLevel < .newest else { return false }
-        switch error as? NodeProblem {
+        switch error as? NodeError {
         case .featureLevel: return true
-        case .notRegistered(_, let problem): return problem.code == .invalidRegistration
+        case .notRegistered(_, let failure): return failure.code == .invalidRegistration
         default: return false
         }
     }
@@ -185,8 +185,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         endSoon("was removed")
     }
 
-    func nodeWasRefused(_ refusal: NodeProblem) {
-        endSoon("was refused: \(refusal)") { [self] in problem = "\(refusal)" }
+    func nodeWasRefused(_ refusal: NodeError) {
+        endSoon("was refused: \(refusal)") { [self] in failure = "\(refusal)" }
     }
 
     func nodeMustRestart() {
@@ -198,9 +198,9 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
 
     /// After the turn of its process that is running now.
     private func endSoon(_ how: String, then next: @escaping () -> Void = {}) {
-        let life = incarnation
+        let lifetime = incarnation
         simulation.after(0) { [self] in
-            guard incarnation == life else { return }
+            guard incarnation == lifetime else { return }
             end(how)
             next()
         }
@@ -210,11 +210,11 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     func stop() {
         guard state == .up, let node, let platform else { return }
         state = .stopping
-        let life = incarnation
+        let lifetime = incarnation
         Task(executorPreference: platform.loops[0]) { [self] in
             var failure: (any Error)?
             do { try await node.stop() } catch { failure = error }
-            guard incarnation == life else { return }
+            guard incarnation == lifetime else { return }
             end(failure.map { "stopped with \($0)" } ?? "stopped", isClean: failure == nil)
         }
     }
@@ -247,7 +247,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         (node, platform) = (nil, nil)
         state = isWiped ? .lost : .down
         incarnation += 1
-        tell("node \(id) \(how)")
+        narrate("node \(id) \(how)")
     }
 
     var logFiles: [String] {

@@ -39,7 +39,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     /// Wall clocks that jump.
     package static let clocks = ClusterFaults(rawValue: 1 << 13)
     /// Trouble just when something rare happens: a vote, an election won, a snapshot taken over.
-    package static let upsets = ClusterFaults(rawValue: 1 << 14)
+    package static let targeted = ClusterFaults(rawValue: 1 << 14)
     /// Ways between hosts on which some of what is sent has to be sent again.
     package static let losses = ClusterFaults(rawValue: 1 << 15)
     /// Ways between hosts with little bandwidth.
@@ -111,7 +111,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     /// Those that a run of two linked clusters may have.
     package static let ofLink: ClusterFaults = [
         .clogs, .slowLinks, .losses, .resets, .partitions, .oneWay, .pauses, .kills, .restarts,
-        .powerCuts, .blackouts, .fullDisks, .tornFlushes, .clocks, .drift, .upsets,
+        .powerCuts, .blackouts, .fullDisks, .tornFlushes, .clocks, .drift, .targeted,
     ]
     /// Those that destroy a copy, and so need other nodes.
     static let needingPeers: ClusterFaults = [
@@ -125,7 +125,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         .slowLinks,
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .emptyDisks,
-        .syncErrors, .fullDisks, .damage, .wipes, .clocks, .upsets, .losses, .drift, .readErrors,
+        .syncErrors, .fullDisks, .damage, .wipes, .clocks, .targeted, .losses, .drift, .readErrors,
         .upgrades, .segmentDamage, .indexDamage, .checkpointDamage, .newestWAL, .tornFlushes,
         .interruptedWrites, .ofStore,
     ]
@@ -135,7 +135,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("one-way", .oneWay), ("pauses", .pauses), ("kills", .kills),
         ("power-cuts", .powerCuts), ("blackouts", .blackouts), ("restarts", .restarts),
         ("sync-errors", .syncErrors), ("full-disks", .fullDisks), ("damage", .damage),
-        ("wipes", .wipes), ("clocks", .clocks), ("upsets", .upsets),
+        ("wipes", .wipes), ("clocks", .clocks), ("upsets", .targeted),
         ("slow-links", .slowLinks),
         ("empty-disks", .emptyDisks), ("damaged-survivors", .damagedSurvivors),
         ("losses", .losses), ("drift", .drift), ("read-errors", .readErrors),

@@ -17,15 +17,15 @@ final class DiskMistakes {
     }
 
     private unowned let world: ClusterWorld
-    private unowned let troubles: Troubles
+    private unowned let injector: FaultInjector
     private var generator: ClusterGenerator
     private var state = State.idle
     /// Of a cluster that ran on the same hosts, with the same settings.
     private var earlierDisks: [SimulatedFileSystem] = []
 
-    init(_ world: ClusterWorld, _ troubles: Troubles) {
+    init(_ world: ClusterWorld, _ injector: FaultInjector) {
         self.world = world
-        self.troubles = troubles
+        self.injector = injector
         generator = world.simulation.makeGenerator()
     }
 
@@ -91,9 +91,9 @@ final class DiskMistakes {
         }
     }
 
-    private func tell(_ line: String, _ mistake: ClusterFaults) {
-        troubles.count(mistake)
-        world.tell(line)
+    private func narrate(_ line: String, _ mistake: ClusterFaults) {
+        injector.count(mistake)
+        world.narrate(line)
         world.record(.fault(line))
     }
 
@@ -110,7 +110,7 @@ final class DiskMistakes {
             generator.chance(1, in: 3)
             && (try? DataDirectory.holdsAnything(Self.topicsPath, disk.copy())) == true
         let what = isTopicsOnly ? "topics volume" : "disk"
-        tell("node \(node.id) is killed, and started on \(whose) \(what)", mistake)
+        narrate("node \(node.id) is killed, and started on \(whose) \(what)", mistake)
         let other = isTopicsOnly ? node.disk.copy(mounting: Self.topicsPath, of: disk) : disk.copy()
         node.isMisplaced = true
         restart(node, on: other)
@@ -141,10 +141,10 @@ final class DiskMistakes {
             }
         guard isWitnessed else { return after(upTo: 200) { [self] in rollBack() } }
         state = .idle
-        guard troubles.claimDataLoss() else { return }
+        guard injector.claimDataLoss() else { return }
         // What a witness has written may not be synced yet.
         for other in world.nodes { other.disk.makeDurable(Self.generationPath) }
-        tell("node \(node.id) is killed, and started on an old copy of its disk", .oldDisks)
+        narrate("node \(node.id) is killed, and started on an old copy of its disk", .oldDisks)
         node.isRolledBack = true
         restart(node, on: copy)
     }
@@ -160,7 +160,7 @@ final class DiskMistakes {
         let twin = makeNode(node.id, host: "twin\(node.id)")
         if mistake == .clonedDisks { twin.disk.exchangeContents(with: node.disk.copy()) }
         let disk = mistake == .clonedDisks ? "a copy of its" : "an empty"
-        tell("a second node \(node.id) is started on \(disk) disk", mistake)
+        narrate("a second node \(node.id) is started on \(disk) disk", mistake)
         twin.start()
         state = .twice(node, twin: twin)
         after(upTo: 8_000) { [self] in correct() }
@@ -169,15 +169,15 @@ final class DiskMistakes {
     private func correct() {
         switch state {
         case .misplaced(let node, let ownDisk):
-            if node.isUp { world.report(.wrongAnswer, "node \(node.id) serves on a wrong disk") }
-            world.tell("node \(node.id) gets its own disk back")
+            if node.isUp { world.report(.wrongResponse, "node \(node.id) serves on a wrong disk") }
+            world.narrate("node \(node.id) gets its own disk back")
             node.kill()
             node.disk.exchangeContents(with: ownDisk)
             node.isMisplaced = false
             if node.state == .down { node.start() }
         case .twice(let node, let twin):
-            if twin.isUp { world.report(.wrongAnswer, "a second node \(node.id) serves") }
-            world.tell("the second node \(node.id) is killed")
+            if twin.isUp { world.report(.wrongResponse, "a second node \(node.id) serves") }
+            world.narrate("the second node \(node.id) is killed")
             twin.kill()
         case .idle, .aging, .ended: return
         }

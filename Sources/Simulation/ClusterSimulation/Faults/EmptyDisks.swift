@@ -16,11 +16,11 @@ final class EmptyDisks: @unchecked Sendable {
     private static let singleTopic = "lost-single"
 
     private let world: ClusterWorld
-    private let troubles: Troubles
+    private let injector: FaultInjector
 
-    init(_ world: ClusterWorld, _ troubles: Troubles) {
+    init(_ world: ClusterWorld, _ injector: FaultInjector) {
         self.world = world
-        self.troubles = troubles
+        self.injector = injector
     }
 
     /// False while the cluster could not elect survivors.
@@ -45,25 +45,25 @@ final class EmptyDisks: @unchecked Sendable {
         let (client, topic) = (KafkaClient("pair", in: world), Self.place.topic)
         guard let survivor = world.nodes.first(where: { $0 !== world.victim }) else { return }
         _ = await write(to: Self.singleTopic, on: [world.victim.id], client)
-        if await write(to: topic, on: [survivor.id, world.victim.id], client), !world.isMended {
+        if await write(to: topic, on: [survivor.id, world.victim.id], client), !world.isHealed {
             world.record(.fault("node \(survivor.id) is stopped"))
             survivor.stop()
             while survivor.state == .stopping { await client.pause(upTo: .milliseconds(2)) }
             let segment = survivor.disk.paths.first {
                 $0.contains("/\(topic)-0/") && $0.hasSuffix(".log")
             }
-            if let segment, survivor.state == .down, !world.isMended {
+            if let segment, survivor.state == .down, !world.isHealed {
                 world.noteDamage(on: survivor)
                 survivor.disk.damage(segment) { $0 = Array($0.prefix(20)) }
                 wipe()
                 survivor.start()
-                troubles.replace(world.victim)
+                injector.replace(world.victim)
                 await expectNoElection(of: survivor, client)
             }
         }
         await delete(topic, client)
         // Now nothing but the lost record keeps the cluster unhealthy.
-        while !world.isMended { await client.pause(upTo: .milliseconds(200)) }
+        while !world.isHealed { await client.pause(upTo: .milliseconds(200)) }
         await delete(Self.singleTopic, client)
     }
 
@@ -78,14 +78,14 @@ final class EmptyDisks: @unchecked Sendable {
     }
 
     private func expectNoElection(of survivor: SimulatedNode, _ client: KafkaClient) async {
-        while !world.isMended,
+        while !world.isHealed,
             !world.victim.isUp
                 || client.loop.clock.monotonicNanoseconds < world.victim.startedAt + .seconds(1)
         {
             if survivor.image.topic(Self.place.topic)?.partitions.first?.assignment.election != nil
             {
                 return world.report(
-                    .wrongAnswer,
+                    .wrongResponse,
                     "node \(survivor.id) was elected for \(Self.place) without an acknowledged record"
                 )
             }

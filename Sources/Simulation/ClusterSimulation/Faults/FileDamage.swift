@@ -13,13 +13,13 @@ final class FileDamage {
 
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
-    private let tell: (String) -> Void
+    private let narrate: (String) -> Void
     /// By the name of a partition's directory, the node that may be damaged.
     private var victims: [Substring: Int32] = [:]
 
-    init(_ world: ClusterWorld, tell: @escaping (String) -> Void) {
+    init(_ world: ClusterWorld, narrate: @escaping (String) -> Void) {
         self.world = world
-        self.tell = tell
+        self.narrate = narrate
         generator = world.simulation.makeGenerator()
     }
 
@@ -32,11 +32,11 @@ final class FileDamage {
         guard node.isUp, !candidates(fault, on: node).isEmpty else { return strike(fault, node) }
         switch generator.below(5) {
         case 0:
-            tell("node \(node.id) is killed")
+            narrate("node \(node.id) is killed")
             node.kill()
             strike(fault, node)
         case 1:
-            tell("node \(node.id) is stopped")
+            narrate("node \(node.id) is stopped")
             node.stop()
             strikeOnceStopped(fault, node)
         case 2 where fault != .indexDamage: strikeDecidingVoter(fault, node)
@@ -53,8 +53,8 @@ final class FileDamage {
         let lag = Int64.milliseconds(Int64(500 + generator.below(2_000)))
         cutOff(laggard, for: lag)
         world.simulation.after(lag) { [self] in
-            guard !world.isMended, node.isUp else { return }
-            tell("node \(node.id) is killed")
+            guard !world.isHealed, node.isUp else { return }
+            narrate("node \(node.id) is killed")
             node.kill()
             strike(fault, node)
             cutOff(holder, for: .seconds(4))
@@ -63,7 +63,7 @@ final class FileDamage {
     }
 
     private func cutOff(_ node: SimulatedNode, for nanoseconds: Int64) {
-        tell("\(node.host) is cut off from the other nodes")
+        narrate("\(node.host) is cut off from the other nodes")
         let network = world.simulation.network
         for other in world.nodes where other !== node {
             network.partition(node.host, other.host)
@@ -77,7 +77,7 @@ final class FileDamage {
     private func strikeOnceStopped(_ fault: ClusterFaults, _ node: SimulatedNode) {
         guard node.state == .stopping else { return strike(fault, node) }
         world.simulation.after(.milliseconds(10)) { [self] in
-            if !world.isMended { strikeOnceStopped(fault, node) }
+            if !world.isHealed { strikeOnceStopped(fault, node) }
         }
     }
 
@@ -93,7 +93,7 @@ final class FileDamage {
                 victims[Self.partition(of: path)] = node.id
                 world.noteDamage(on: node)
             }
-            tell("\(path) of node \(node.id) \(Self.damage(path, on: node.disk, &generator))")
+            narrate("\(path) of node \(node.id) \(Self.damage(path, on: node.disk, &generator))")
         }
     }
 

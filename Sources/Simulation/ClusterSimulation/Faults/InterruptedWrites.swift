@@ -35,16 +35,16 @@ final class InterruptedWrites {
 
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
-    private let tell: (String) -> Void
+    private let narrate: (String) -> Void
     private var state = State.idle
     /// Counts the scenarios, so that a timer of an earlier one does nothing.
     private var number = 0
     /// How many scenarios have reached their last step.
     private(set) var strikes = 0
 
-    init(_ world: ClusterWorld, tell: @escaping (String) -> Void) {
+    init(_ world: ClusterWorld, narrate: @escaping (String) -> Void) {
         self.world = world
-        self.tell = tell
+        self.narrate = narrate
         generator = world.simulation.makeGenerator()
     }
 
@@ -101,7 +101,7 @@ final class InterruptedWrites {
     }
 
     private func after(_ nanoseconds: Int64, _ body: @escaping () -> Void) {
-        world.simulation.after(nanoseconds) { [self] in if !world.isMended { body() } }
+        world.simulation.after(nanoseconds) { [self] in if !world.isHealed { body() } }
     }
 
     private func strike(after nanoseconds: Int64, _ body: @escaping () -> Void) {
@@ -115,7 +115,7 @@ final class InterruptedWrites {
 
     /// Clients still reach the node.
     private func cutOff(_ node: SimulatedNode, _ scenario: Scenario, group: UInt64) {
-        tell("\(node.host) is cut off from the other nodes during a direct write")
+        narrate("\(node.host) is cut off from the other nodes during a direct write")
         state = .cutOff(scenario, node, group: group, hasTail: false)
         for other in world.nodes where other !== node {
             world.simulation.network.partition(node.host, other.host)
@@ -134,14 +134,14 @@ final class InterruptedWrites {
             world.simulation.network.reset(node.host, other.host)
             world.simulation.network.heal(node.host, other.host)
         }
-        world.tell("\(node.host) reaches the other nodes")
+        world.narrate("\(node.host) reaches the other nodes")
     }
 
     // MARK: Processes and disks
 
     private func crash(_ node: SimulatedNode) {
         guard node.isRunning else { return }
-        tell("node \(node.id) ends after a direct write")
+        narrate("node \(node.id) ends after a direct write")
         if generator.chance(2, in: 3) { node.cutPower() } else { node.kill() }
         after(drawDelay(upTo: [1_000, 100_000])) { if node.state == .down { node.start() } }
     }
@@ -149,14 +149,14 @@ final class InterruptedWrites {
     /// A stop flushes every partition.
     private func stop(_ node: SimulatedNode) {
         guard node.isUp else { return }
-        tell("node \(node.id) is stopped after a direct write")
+        narrate("node \(node.id) is stopped after a direct write")
         node.stop()
     }
 
     private func failNextWrite(on node: SimulatedNode) {
         guard node.isUp, node.disk.failure == nil else { return }
         let failing: SimulatedFileSystem.Operation = generator.chance(3, in: 4) ? .sync : .write
-        tell("a \(failing.rawValue) of a segment of node \(node.id) is to fail")
+        narrate("a \(failing.rawValue) of a segment of node \(node.id) is to fail")
         node.disk.failure = { [unowned node] operation, path in
             guard operation == failing, path.hasSuffix(".log"), !path.hasPrefix("/data/topics/__")
             else { return nil }

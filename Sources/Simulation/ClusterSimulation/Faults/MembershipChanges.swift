@@ -28,7 +28,7 @@ final class MembershipChanges: @unchecked Sendable {
     }
 
     func run() async {
-        while !world.isMended {
+        while !world.isHealed {
             while !guest.isUp, !guest.isRemoved { await step() }
             for _ in 0..<4 {
                 await moveReplicaToGuest()
@@ -51,7 +51,7 @@ final class MembershipChanges: @unchecked Sendable {
         if guest.state == .down, !guest.isRemoved { guest.start() }
         await client.pause(upTo: .milliseconds(600))
         checkReplicas()
-        guard !world.isMended, guest.isRunning, client.generator.chance(1, in: 8) else { return }
+        guard !world.isHealed, guest.isRunning, client.generator.chance(1, in: 8) else { return }
         if client.generator.chance(1, in: 2) { guest.kill() } else { guest.cutPower() }
         await client.pause(upTo: .seconds(2))
     }
@@ -96,7 +96,7 @@ final class MembershipChanges: @unchecked Sendable {
                 continue
             }
             world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "node \(node.id) has replicas on node \(guest.id), which is gone"
             )
         }
@@ -106,6 +106,6 @@ final class MembershipChanges: @unchecked Sendable {
         while guest.isRunning { await client.pause(upTo: .milliseconds(100)) }
         guest.start()
         while guest.state == .starting { await client.pause(upTo: .milliseconds(100)) }
-        if guest.isUp { world.report(.wrongAnswer, "node \(guest.id) serves after its removal") }
+        if guest.isUp { world.report(.wrongResponse, "node \(guest.id) serves after its removal") }
     }
 }

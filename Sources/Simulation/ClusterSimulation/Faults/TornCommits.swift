@@ -5,7 +5,7 @@ import Simulator
 /// That lasts for microseconds, so a fault that comes at a drawn time seldom meets it.
 enum TornCommits {
     /// Arms the node's disk; it is disarmed when it strikes, or by clearing its `failure`.
-    static func arm(_ node: SimulatedNode, losesPower: Bool, tell: @escaping (String) -> Void) {
+    static func arm(_ node: SimulatedNode, losesPower: Bool, narrate: @escaping (String) -> Void) {
         var unsynced = 0
         node.disk.failure = { [unowned node] operation, path in
             guard path.hasSuffix(".wal") else { return nil }
@@ -14,7 +14,7 @@ enum TornCommits {
             defer { unsynced = 0 }
             guard unsynced > 1 else { return nil }
             node.disk.failure = nil
-            tell("node \(node.id) ends with \(unsynced) commits in flight")
+            narrate("node \(node.id) ends with \(unsynced) commits in flight")
             if losesPower { node.cutPower() } else { node.kill() }
             return nil
         }

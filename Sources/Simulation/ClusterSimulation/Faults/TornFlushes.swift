@@ -12,7 +12,7 @@ enum TornFlushes {
         _ node: SimulatedNode,
         atSharedSync: Bool,
         _ generator: inout ClusterGenerator,
-        tell: @escaping (String) -> Void
+        narrate: @escaping (String) -> Void
     ) {
         // Shared syncs are rare among the operations, so they are counted apart.
         var syncsLeft = atSharedSync ? 1 + generator.below(3) : 0
@@ -25,7 +25,7 @@ enum TornFlushes {
             left -= 1
             guard left < 0 else { return nil }
             node.disk.failure = nil
-            tell("node \(node.id) ends at \(operation.rawValue) of \(path)")
+            narrate("node \(node.id) ends at \(operation.rawValue) of \(path)")
             if losesPower { node.cutPower() } else { node.kill() }
             return nil
         }

@@ -11,11 +11,11 @@ final class Upgrades {
 
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
-    private let tell: (String) -> Void
+    private let narrate: (String) -> Void
 
-    init(_ world: ClusterWorld, tell: @escaping (String) -> Void) {
+    init(_ world: ClusterWorld, narrate: @escaping (String) -> Void) {
         self.world = world
-        self.tell = tell
+        self.narrate = narrate
         generator = world.simulation.makeGenerator()
     }
 
@@ -30,12 +30,12 @@ final class Upgrades {
         let finalized = world.nodes.map(\.image.featureLevel).max() ?? .initial
         if let node = world.nodes.first(where: { $0.isUp && $0.runningLevel < finalized }) {
             return world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "feature level \(finalized) is finalized while node \(node.id) serves with"
                     + " level \(node.runningLevel)"
             )
         }
-        guard !world.isMended else { return }
+        guard !world.isHealed else { return }
         let now = world.simulation.clock.monotonicNanoseconds
         world.simulation.after(world.course.calm(at: now) ?? Self.checkInterval) { [self] in
             if !world.isOver { watch() }
@@ -48,8 +48,8 @@ final class Upgrades {
             let level = generator.chance(1, in: 5) ? Self.firstLevel(of: world.plan) : .newest
             let isClean = generator.chance(1, in: 2)
             world.simulation.after(.milliseconds(Int64(generator.below(3_000)))) { [self] in
-                guard !world.isMended, node.isUp, node.runningLevel != level else { return }
-                tell("node \(node.id) restarts with feature level \(level)")
+                guard !world.isHealed, node.isUp, node.runningLevel != level else { return }
+                narrate("node \(node.id) restarts with feature level \(level)")
                 node.maxFeatureLevel = level
                 if isClean { node.stop() } else { node.kill() }
             }

@@ -83,10 +83,10 @@ struct ClassicProtocolSession: MemberSession {
         if !group.hasLease(member.name) { group.endLease(of: member.name) }
         switch reply {
         case .notSent: break
-        case .unanswered: return .abandonIdentity
+        case .noResponse: return .abandonIdentity
         case .response(let response, _) where response.errorCode == 0:
             (memberID, epoch) = (response.memberId, response.generationId)
-            member.tell("has generation \(response.generationId)")
+            member.narrate("has generation \(response.generationId)")
             await sync(after: response)
         case .response(let response, _)
         where response.errorCode == ErrorCode.memberIdRequired.rawValue:
@@ -152,7 +152,7 @@ struct ClassicProtocolSession: MemberSession {
     }
 
     private mutating func handleError(_ code: Int16, of api: APIKey) {
-        member.tell("gets error \(code) from \(api)")
+        member.narrate("gets error \(code) from \(api)")
         switch ErrorCode(rawValue: code) {
         case .rebalanceInProgress: state = .joining
         case .illegalGeneration:

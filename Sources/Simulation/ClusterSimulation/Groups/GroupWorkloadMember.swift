@@ -61,17 +61,17 @@ final class GroupWorkloadMember: @unchecked Sendable {
     var instanceID: String? { isStatic && mayBeStatic ? "\(name)-i\(identities)" : nil }
 
     /// Whether the member misbehaves and changes; it stops when the faults do.
-    var isChurning: Bool { !world.isMended && !client.isCalm }
+    var isChurning: Bool { !world.isHealed && !client.isCalm }
 
     func run() async {
-        var lives = 0
+        var incarnations = 0
         while !world.areGroupsEnding {
-            lives += 1
+            incarnations += 1
             usesConsumerProtocol = group.usesConsumerProtocol
-            var session = startSession(memberID: "\(name)-\(lives)")
+            var session = startSession(memberID: "\(name)-\(incarnations)")
             let exit = await work(&session)
             loseAll()
-            tell("ends: \(exit)")
+            narrate("ends: \(exit)")
             switch exit {
             case .leave: await session.leave()
             case .crash: client.closeAll()
@@ -105,7 +105,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
             case 0..<2: return .leave
             case 2: return .crash
             case 3..<5:
-                tell("stalls")
+                narrate("stalls")
                 await client.pause(upTo: 2 * group.sessionTimeout)
                 await commit(as: session)
             case 5..<8 where usesConsumerProtocol: resubscribe(allowsPattern: true)
@@ -122,10 +122,10 @@ final class GroupWorkloadMember: @unchecked Sendable {
             allowsPattern: allowsPattern,
             &client.generator
         )
-        tell("subscribes to \(subscription.names) and /\(subscription.pattern)/")
+        narrate("subscribes to \(subscription.names) and /\(subscription.pattern)/")
     }
 
-    func tell(_ text: @autoclosure () -> String) { world.onTell?("\(name) \(text())") }
+    func narrate(_ text: @autoclosure () -> String) { world.onNarrate?("\(name) \(text())") }
 
     // MARK: The coordinator
 
@@ -133,7 +133,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
         /// `leaseEnd` is `nil` if the node had been deposed as coordinator.
         case response(Response, leaseEnd: Int64?)
         case notSent
-        case unanswered
+        case noResponse
     }
 
     func ask<Request: KafkaRequest>(
@@ -157,7 +157,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
             )
         else {
             coordinator = nil
-            return .unanswered
+            return .noResponse
         }
         return .response(response, leaseEnd: leaseEnd)
     }
@@ -180,7 +180,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
         }
     }
 
-    func report(_ what: String) { world.report(.wrongAnswer, "\(name) \(what)") }
+    func report(_ what: String) { world.report(.wrongResponse, "\(name) \(what)") }
 
     // MARK: Partitions
 
@@ -190,7 +190,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
         owned = assigned
         if let leaseEnd { group.grant(assigned, to: name, until: leaseEnd) }
         guard !gained.isEmpty else { return }
-        tell("gains \(gained.sorted())")
+        narrate("gains \(gained.sorted())")
         guard let coordinator, client.generator.chance(1, in: 3) else { return }
         let places = world.places.filter(gained.contains)
         _ = await CommittedOffsets.ask(
@@ -204,7 +204,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
 
     func revoke(_ partitions: Set<TopicPartition>) {
         guard !partitions.isEmpty else { return }
-        tell("revokes \(partitions.sorted())")
+        narrate("revokes \(partitions.sorted())")
         owned.subtract(partitions)
         group.release(partitions, of: name)
     }

@@ -73,7 +73,7 @@ struct HeartbeatSession<Messages: HeartbeatMessages>: MemberSession {
         }
         switch await member.ask(request, version: Messages.version) {
         case .notSent: break
-        case .unanswered:
+        case .noResponse:
             guard epoch != nil else { return .abandonIdentity }
             (knowledge, acknowledged) = (.unreliable, nil)
         case .response(let response, let leaseEnd):
@@ -81,7 +81,7 @@ struct HeartbeatSession<Messages: HeartbeatMessages>: MemberSession {
             let code = messages.errorCode(of: response)
             if leaseEnd == nil && code == 0 { knowledge = .unreliable }
             if member.isChurning && member.client.generator.chance(1, in: 10) {
-                member.tell("loses a response")
+                member.narrate("loses a response")
                 knowledge.loseResponse()
             } else if code != 0 {
                 handleError(code, isFromCoordinator: leaseEnd != nil)
@@ -105,7 +105,7 @@ struct HeartbeatSession<Messages: HeartbeatMessages>: MemberSession {
         if outcome.epoch < epoch ?? 1 {
             member.report("went from epoch \(epoch ?? 0) to \(outcome.epoch)")
         }
-        if outcome.epoch != epoch { member.tell("has epoch \(outcome.epoch)") }
+        if outcome.epoch != epoch { member.narrate("has epoch \(outcome.epoch)") }
         let outdated = followsLast && epoch != outcome.epoch ? epoch : nil
         epoch = outcome.epoch
         if knowledge != .unreliable { knowledge = .current }
@@ -128,7 +128,7 @@ struct HeartbeatSession<Messages: HeartbeatMessages>: MemberSession {
             {
                 member.report("was fenced within its session, with error \(code)")
             }
-            member.tell("is fenced with error \(code)")
+            member.narrate("is fenced with error \(code)")
             member.loseAll()
             (epoch, assigned, knowledge) = (nil, [], .current)
         // The instance's previous session has not expired, or the feature level is too low.

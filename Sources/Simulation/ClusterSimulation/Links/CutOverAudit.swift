@@ -116,8 +116,8 @@ struct CutOverAudit {
             }
             guard lostSource == nil || !topic.result.isForced else { return nil }
             let isExact = !topic.result.isForced || plan.cutOver == .failoverFromIdle
-            let told = shown?.integerValue
-            guard isExact ? told != lost : told ?? 0 > lost else { return nil }
+            let reported = shown?.integerValue
+            guard isExact ? reported != lost : reported ?? 0 > lost else { return nil }
             let what = "\(topic.topic.name) has lost \(lost) offsets, not \(shown?.text ?? "none")"
             return HistoryViolation(.wrongPromotion, what)
         }
@@ -134,7 +134,7 @@ struct CutOverAudit {
                 reason.contains("has compacted") || reason.contains("dropped its tombstone")
                 ? plan.isCompacted(topic) : hasExpired && reason.contains("has deleted")
             guard !isReal || !plan.mayOutrun else { return nil }
-            return HistoryViolation(.wrongAnswer, "\(topic) has failed without cause: \(reason)")
+            return HistoryViolation(.wrongResponse, "\(topic) has failed without cause: \(reason)")
         }
     }
 

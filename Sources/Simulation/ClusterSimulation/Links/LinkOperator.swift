@@ -43,7 +43,7 @@ final class LinkOperator: @unchecked Sendable {
         let topics = image.topics(of: link)
         for known in topics where failures[known.topic.name] == nil {
             guard case .failed(let reason) = known.mirror.state else { continue }
-            world.tell("\(known.topic.name) has failed: \(reason)")
+            world.narrate("\(known.topic.name) has failed: \(reason)")
             failures[known.topic.name] = reason
         }
         return topics
@@ -55,7 +55,7 @@ final class LinkOperator: @unchecked Sendable {
         guard let node = world.nodes.filter(\.isUp).randomElement(using: &client.generator),
             let links = node.node?.links
         else { return nil }
-        let (response, life, deadline) = (Response(), node.incarnation, now + .seconds(4))
+        let (response, incarnation, deadline) = (Response(), node.incarnation, now + .seconds(4))
         Task(executorPreference: links.loop) {
             do throws(ConsoleError) {
                 response.result = .success(try await links.respond(to: request))
@@ -63,13 +63,13 @@ final class LinkOperator: @unchecked Sendable {
                 response.result = .failure(error)
             }
         }
-        while response.result == nil, node.incarnation == life, now < deadline {
+        while response.result == nil, node.incarnation == incarnation, now < deadline {
             await client.loop.sleep(nanoseconds: .milliseconds(10))
         }
         switch response.result {
-        case .success: world.tell("node \(node.id), \(what): done")
-        case .failure(let error): world.tell("node \(node.id), \(what): \(error.message)")
-        case nil: world.tell("node \(node.id), \(what): no response")
+        case .success: world.narrate("node \(node.id), \(what): done")
+        case .failure(let error): world.narrate("node \(node.id), \(what): \(error.message)")
+        case nil: world.narrate("node \(node.id), \(what): no response")
         }
         return try? response.result?.get()
     }
@@ -140,7 +140,9 @@ final class LinkOperator: @unchecked Sendable {
     @discardableResult
     private func differences(in response: JSONValue?) -> [Difference] {
         let all = response?["differences"]?.arrayValue?.compactMap(Difference.init(json:)) ?? []
-        for one in all { world.tell("\(one.id) \(one.effect), \(one.resolution): \(one.detail)") }
+        for one in all {
+            world.narrate("\(one.id) \(one.effect), \(one.resolution): \(one.detail)")
+        }
         listed.formUnion(all.filter { $0.resolution != .waiting }.map(\.id))
         return all
     }

@@ -98,7 +98,9 @@ struct LinkPlan {
         let draw = generator.below(10)
         setback = run.link?.setback ?? (draw < setbacks.count ? setbacks[draw] : .never)
         // Other faults seldom meet the steps of a cut-over.
-        let drawn = ClusterFaults.draw(&generator).union(generator.chance(1, in: 2) ? .upsets : [])
+        let drawn = ClusterFaults.draw(&generator).union(
+            generator.chance(1, in: 2) ? .targeted : []
+        )
         faults = (run.faults ?? drawn).intersection(.ofLink)
         let failovers: [CutOver] = [
             .failoverFromIdle, .failoverFromBusy, .failoverFromUnreachable,

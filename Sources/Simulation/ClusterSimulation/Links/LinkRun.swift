@@ -32,7 +32,7 @@ package final class LinkRun: @unchecked Sendable {
     private var story: [String] = []
     private var episodes = 0
 
-    private init(_ plan: LinkPlan, tell: ((String) -> Void)?) {
+    private init(_ plan: LinkPlan, narrate: ((String) -> Void)?) {
         self.plan = plan
         let clients = SimulatedPlatform(plan.simulation, host: "clients")
         source = LinkSite(plan.sourceShape, of: plan, clients: clients)
@@ -44,31 +44,33 @@ package final class LinkRun: @unchecked Sendable {
         watcher = MirrorWatcher(plan, on: link, from: source)
         writer = EarlyWriter(on: link)
         for site in sites {
-            site.world.onTell = { [unowned self, name = site.world.shape.site ?? ""] in
-                tell?("\(name) \($0)")
+            site.world.onNarrate = { [unowned self, name = site.world.shape.site ?? ""] in
+                narrate?("\(name) \($0)")
                 story = story.suffix(Self.storyLength - 1) + ["\(name) \($0)"]
             }
         }
     }
 
-    /// Plays a run to its end; `tell` hears what happens, as it happens.
-    package static func play(_ plan: ClusterPlan, tell: ((String) -> Void)? = nil) -> ClusterOutcome
-    {
-        play(plan, tell: tell) { _, _ in }
+    /// Plays a run to its end; `narrate` hears what happens, as it happens.
+    package static func play(
+        _ plan: ClusterPlan,
+        narrate: ((String) -> Void)? = nil
+    ) -> ClusterOutcome {
+        play(plan, narrate: narrate) { _, _ in }
     }
 
     /// `script` may start more clients on the source and the target, before their nodes start.
     static func play(
         _ plan: ClusterPlan,
-        tell: ((String) -> Void)? = nil,
+        narrate: ((String) -> Void)? = nil,
         script: (_ source: LinkSite, _ target: LinkSite) -> Void
     ) -> ClusterOutcome {
-        Logger.configure(level: tell == nil ? .error : .warning, format: .text)
+        Logger.configure(level: narrate == nil ? .error : .warning, format: .text)
         PlantedClusterBug.plant(plan.plant)
         CoverageMark.startCounting()
-        let run = LinkRun(LinkPlan(plan), tell: tell)
+        let run = LinkRun(LinkPlan(plan), narrate: narrate)
         CoverageMark.watch { mark, a, b in
-            for site in run.sites { site.troubles.last?.met(mark, a, b) }
+            for site in run.sites { site.injectors.last?.met(mark, a, b) }
         }
         defer { CoverageMark.watch(nil) }
         script(run.source, run.target)
@@ -96,9 +98,9 @@ package final class LinkRun: @unchecked Sendable {
         between.begin()
     }
 
-    private func mend() throws(Stuck) {
-        between.mend()
-        for site in sites { site.mend() }
+    private func heal() throws(Stuck) {
+        between.heal()
+        for site in sites { site.heal() }
         for site in sites { try site.bringUp() }
     }
 
@@ -112,7 +114,7 @@ package final class LinkRun: @unchecked Sendable {
             try link.site.wait(what) { flag.isSet }
         } catch {
             let status = try link.site.perform("the status is read") { await link.status() }
-            link.site.world.tell(status?.text ?? "no status")
+            link.site.world.narrate(status?.text ?? "no status")
             throw error
         }
     }
@@ -120,7 +122,7 @@ package final class LinkRun: @unchecked Sendable {
     // MARK: Mirroring
 
     private func mirror() throws(Stuck) {
-        source.world.tell(
+        source.world.narrate(
             "\(plan.cutOver), reverses \(plan.reverses), may outrun \(plan.mayOutrun), rate"
                 + " \(plan.bytesPerSecond ?? 0), promotes early \(plan.promotesEarly),"
                 + " setback \(plan.setback), trial \(plan.hasTrial), topics \(plan.firstTopics)"
@@ -177,12 +179,12 @@ package final class LinkRun: @unchecked Sendable {
         case .promotion, .failoverFromIdle:
             // Without faults they would settle every job.
             if plan.setback == .never { source.shares?.dismissWorkers() }
-            try mend()
+            try heal()
             if plan.setback == .never { try prepareSource() } else { lost = try setSourceBack() }
             let before = try source.describe()
             try promote()
             for line in try source.describe() where !before.contains(line) {
-                source.world.report(.wrongAnswer, "the promotion has changed the source: \(line)")
+                source.world.report(.wrongResponse, "the promotion has changed the source: \(line)")
             }
         case .failoverFromBusy, .failoverFromUnreachable:
             if plan.cutOver == .failoverFromUnreachable { between.separate() }
@@ -227,7 +229,7 @@ package final class LinkRun: @unchecked Sendable {
         try source.perform("other records are written") { [plan, target] in
             await setback.writeOtherRecords(to: plan.plainPlaces, past: target)
         }
-        between.mend()
+        between.heal()
         try target.perform("the link is resumed") { await self.link.resume() }
         for isRetry in [false, true] {
             if isRetry {
@@ -273,11 +275,11 @@ package final class LinkRun: @unchecked Sendable {
             beginFaults()
         }
         pass(.seconds(LinkPlan.cutOverSeconds), until: promoted)
-        if plan.cutOver != .failoverFromUnreachable { between.mend() }
-        for site in sites { site.mend() }
+        if plan.cutOver != .failoverFromUnreachable { between.heal() }
+        for site in sites { site.heal() }
         for site in sites { try site.bringUp() }
         try wait("the topics are promoted", for: promoted, on: link)
-        between.mend()
+        between.heal()
         pass(.milliseconds(300))
         (writer.isEnding, watcher.isEnding) = (true, true)
         try target.wait("the watchers are done") { watchers.allSatisfy(\.isSet) }
@@ -354,7 +356,7 @@ package final class LinkRun: @unchecked Sendable {
         let rejoined = plan.reverses ? source.start { await back.rejoin(returning) } : nil
         beginFaults()
         pass(.seconds(plan.run.seconds) / 2)
-        try mend()
+        try heal()
         if let registry = target.registry {
             try target.perform("every node registers, and lists the same schemas") { [target] in
                 target.world.areProducersEnding = true
@@ -396,7 +398,7 @@ package final class LinkRun: @unchecked Sendable {
         let converged = source.start { await watcher.awaitConvergence(of: names) }
         try wait("the old source has the new one's ends and starts", for: converged, on: back)
         for (topic, reason) in back.failures.sorted(by: { $0.key < $1.key }) {
-            world.report(.wrongAnswer, "\(topic) has failed without cause: \(reason)")
+            world.report(.wrongResponse, "\(topic) has failed without cause: \(reason)")
         }
         guard !hasViolations else { return }
         for topic in audit.topics where !topic.result.isForced {
@@ -443,10 +445,11 @@ package final class LinkRun: @unchecked Sendable {
             outcome.schemas += world.counts.schemas
             outcome.topics += world.counts.topics
             outcome.leaders += world.counts.reigns
-            outcome.answered += world.counts.answered
+            outcome.responseCount += world.counts.responseCount
         }
-        let counts = sites.flatMap(\.troubles).flatMap(\.counts) + between.made.map { ($0.text, 1) }
-        outcome.troubles = plan.faults.list.map(\.text)
+        let counts =
+            sites.flatMap(\.injectors).flatMap(\.counts) + between.made.map { ($0.text, 1) }
+        outcome.faultCounts = plan.faults.list.map(\.text)
             .map { name in (name, counts.filter { $0.0 == name }.reduce(0) { $0 + $1.1 }) }
             .filter { $0.1 > 0 }
         (outcome.faults, outcome.episodes, outcome.lastEvents) = (plan.faults, episodes, story)

@@ -14,7 +14,7 @@ final class LinkSite: @unchecked Sendable {
     let world: ClusterWorld
     let plan: LinkPlan
     /// One for each time of faults; their planned events refer to them until the simulation ends.
-    private(set) var troubles: [Troubles]
+    private(set) var injectors: [FaultInjector]
     private var producers: [SimulatedProducer] = []
     private var members: [GroupMember] = []
     private var consumers: [AssignedConsumer] = []
@@ -25,7 +25,7 @@ final class LinkSite: @unchecked Sendable {
     init(_ shape: ClusterShape, of plan: LinkPlan, clients: SimulatedPlatform) {
         self.plan = plan
         world = ClusterWorld(shape, of: plan, clients: clients)
-        troubles = [Troubles(world)]
+        injectors = [FaultInjector(world)]
         (shares, registry) = (ShareWorkload(in: world), RegistryWorkload(in: world))
     }
 
@@ -74,14 +74,14 @@ final class LinkSite: @unchecked Sendable {
     // MARK: Faults
 
     func beginFaults() {
-        world.isMended = false
+        world.isHealed = false
         world.record(.fault("faults begin"))
         world.beginCourse()
-        troubles.append(Troubles(world))
-        troubles.last?.begin()
+        injectors.append(FaultInjector(world))
+        injectors.last?.begin()
     }
 
-    func mend() { troubles.last?.mend() }
+    func heal() { injectors.last?.heal() }
 
     /// Starts the nodes that are down; nothing is a reason not to start any more.
     func bringUp() throws(Stuck) {
@@ -161,7 +161,7 @@ final class LinkSite: @unchecked Sendable {
         do {
             try perform("share groups settle every record") { await shares.finish() }
         } catch {
-            world.tell(shares.unfinished)
+            world.narrate(shares.unfinished)
             throw error
         }
     }
@@ -201,7 +201,7 @@ final class LinkSite: @unchecked Sendable {
     }
 
     func awaitEqualReplicas() throws(Stuck) {
-        let finale = Finale(world, nodeIDs, [])
-        try perform("replicas are equal") { await finale.awaitEqual() }
+        let finalChecks = FinalChecks(world, nodeIDs, [])
+        try perform("replicas are equal") { await finalChecks.awaitEqual() }
     }
 }

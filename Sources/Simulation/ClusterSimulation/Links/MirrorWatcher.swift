@@ -55,8 +55,11 @@ final class MirrorWatcher: @unchecked Sendable {
             for position in await reader.positions(of: group) ?? [] {
                 var end = await reader.end(of: position.place)
                 // A deposed leader knows less than another replica.
-                if let told = end, told < position.offset {
-                    end = await reader.watermarks(of: position.place)?.map(\.high).reduce(told, max)
+                if let reported = end, reported < position.offset {
+                    end = await reader.watermarks(of: position.place)?.map(\.high).reduce(
+                        reported,
+                        max
+                    )
                 }
                 see(position, end: end)
             }
@@ -78,12 +81,12 @@ final class MirrorWatcher: @unchecked Sendable {
     /// Returns once every topic of an idle source has its ends and starts here, or one has failed.
     func awaitConvergence(of names: [String]) async {
         let (ours, theirs) = (SiteReader("lag", in: world), SiteReader("lag", in: source.world))
-        var told = ""
+        var reported = ""
         while link.failures.isEmpty {
             await link.resume()
             guard let lag = await lag(of: names, ours, behind: theirs) else { return }
-            if lag != told { world.tell("not yet converged: \(lag)") }
-            told = lag
+            if lag != reported { world.narrate("not yet converged: \(lag)") }
+            reported = lag
             await ours.client.pause(upTo: .milliseconds(300))
         }
     }

@@ -35,14 +35,14 @@ final class SiteFaults {
         }
     }
 
-    /// Until ``mend()``.
+    /// Until ``heal()``.
     func separate() {
         period += 1
-        source.tell("the clusters do not reach each other")
+        source.narrate("the clusters do not reach each other")
         for (from, to) in pairs { network.partition(from, to) }
     }
 
-    func mend() {
+    func heal() {
         period += 1
         for (from, to) in pairs {
             repair(from, to)
@@ -63,7 +63,9 @@ final class SiteFaults {
         let routes = pairs.filter { _ in isAll || generator.chance(1, in: 3) }
             .map { isBack ? (from: $0.to, to: $0.from) : $0 }
         made.append(fault)
-        source.tell("\(fault.text): \(routes.map { "\($0.from)>\($0.to)" }.joined(separator: " "))")
+        source.narrate(
+            "\(fault.text): \(routes.map { "\($0.from)>\($0.to)" }.joined(separator: " "))"
+        )
         for (from, to) in routes {
             switch fault {
             case .clogs: network.clog(from: from, to: to, by: .milliseconds(200))

@@ -134,7 +134,7 @@ final class SiteReader: @unchecked Sendable {
             $0.topics.first?.partitions.first?.errorCode
         }
         guard case .done = outcome else { return false }
-        client.world.tell("\(place) is deleted before offset \(offset)")
+        client.world.narrate("\(place) is deleted before offset \(offset)")
         return true
     }
 }

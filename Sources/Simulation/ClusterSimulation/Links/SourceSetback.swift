@@ -37,7 +37,7 @@ final class SourceSetback: @unchecked Sendable {
             saved = .disks(world.nodes.map { $0.disk.copy() })
             try source.bringUp()
         }
-        world.tell("the backup is taken")
+        world.narrate("the backup is taken")
     }
 
     private static func takePoint(of source: LinkSite) throws(Stuck) -> String {
@@ -62,7 +62,7 @@ final class SourceSetback: @unchecked Sendable {
 
     /// The source's clients must have stopped.
     func goBack() throws(Stuck) {
-        world.tell("the source goes back to its backup")
+        world.narrate("the source goes back to its backup")
         for node in world.nodes { node.kill() }
         world.forgetElections()
         switch saved {

@@ -46,7 +46,7 @@ final class AuditedBucket: @unchecked Sendable {
     }
 
     /// A point, and so each later one, has what was acknowledged before this event of the history.
-    func promise(_ id: RecoveryPointID, requestedAt: Int) {
+    func expect(_ id: RecoveryPointID, requestedAt: Int) {
         guard let index = points.firstIndex(where: { $0.root.id == id }) else {
             return report(
                 .objectLost,
@@ -93,7 +93,9 @@ final class AuditedBucket: @unchecked Sendable {
             writtenAt: world.history.count
         )
         points.insert(point, at: place)
-        world.tell("recovery point \(root.id) is written, and keeps \(root.predecessors.suffix(4))")
+        world.narrate(
+            "recovery point \(root.id) is written, and keeps \(root.predecessors.suffix(4))"
+        )
         for kept in keptPoints where store.objects[kept.root.id.key] != nil {
             guard let key = kept.keys.filter({ store.objects[$0] == nil }).min() else { continue }
             report(.objectLost, "recovery point \(kept.root.id) is kept, and lacks \(key)")

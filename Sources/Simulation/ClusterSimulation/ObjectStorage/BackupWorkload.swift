@@ -38,10 +38,10 @@ final class BackupWorkload: @unchecked Sendable {
     func begin() {
         let seeker = TimeSeeker(in: world)
         Task(executorPreference: world.clients.loops[0]) { await seeker.run() }
-        repeatUntilMended(withinMilliseconds: requestPace) { $0.requestPoint() }
-        repeatUntilMended(withinMilliseconds: 1_000) { $0.probe() }
+        repeatUntilHealed(withinMilliseconds: requestPace) { $0.requestPoint() }
+        repeatUntilHealed(withinMilliseconds: 1_000) { $0.probe() }
         if world.origin != nil, generator.chance(2, in: 3) {
-            repeatUntilMended(withinMilliseconds: 1_500) { $0.requestTakeover() }
+            repeatUntilHealed(withinMilliseconds: 1_500) { $0.requestTakeover() }
         }
     }
 
@@ -53,11 +53,11 @@ final class BackupWorkload: @unchecked Sendable {
         else { return }
         Task(executorPreference: loop) { [world] in
             let outcome = await admin.takeOverBucket()
-            world.tell("node \(node.id) is asked to take the prefix over: \(outcome)")
+            world.narrate("node \(node.id) is asked to take the prefix over: \(outcome)")
         }
     }
 
-    private func repeatUntilMended(
+    private func repeatUntilHealed(
         withinMilliseconds pace: Int,
         _ body: @escaping (BackupWorkload) -> Void
     ) {
@@ -66,9 +66,9 @@ final class BackupWorkload: @unchecked Sendable {
             return
         }
         world.simulation.after(delay) { [weak self] in
-            guard let self, !world.isMended else { return }
+            guard let self, !world.isHealed else { return }
             body(self)
-            repeatUntilMended(withinMilliseconds: pace, body)
+            repeatUntilHealed(withinMilliseconds: pace, body)
         }
     }
 
@@ -87,21 +87,21 @@ final class BackupWorkload: @unchecked Sendable {
         guard let admin = node.node?.admin, let loop = node.platform?.loops[0] else {
             return { true }
         }
-        let (requestedAt, isAnswered) = (world.history.count, Flag())
+        let (requestedAt, isCompleted) = (world.history.count, Flag())
         Task(executorPreference: loop) { [self] in
             take(await admin.takeRecoveryPoint(), from: node, requestedAt: requestedAt)
-            isAnswered.isSet = true
+            isCompleted.isSet = true
         }
-        return { isAnswered.isSet }
+        return { isCompleted.isSet }
     }
 
     private func take(_ outcome: RecoveryPointOutcome, from node: SimulatedNode, requestedAt: Int) {
         guard !world.isOver else { return }
         guard case .written(let summary) = outcome, let id = RecoveryPointID(summary.id) else {
             lastFailure = "\(outcome)"
-            return world.tell("node \(node.id) takes no recovery point: \(outcome)")
+            return world.narrate("node \(node.id) takes no recovery point: \(outcome)")
         }
-        bucket.promise(id, requestedAt: requestedAt)
+        bucket.expect(id, requestedAt: requestedAt)
         if let topic = bucket.points.last(where: { $0.root.id == id })?.partlyOmittedTopics.first {
             lastFailure = "recovery point \(id) omits a partition of \(topic)"
             return

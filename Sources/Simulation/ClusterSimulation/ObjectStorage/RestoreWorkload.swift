@@ -25,7 +25,7 @@ final class RestoreWorkload: @unchecked Sendable {
         offsets = origin.state.offsets.filter { saved in
             world.topics.contains { $0.name == saved.place.topic }
         }
-        auditor = RetryingClient("restore-auditor", requestTimeout: KafkaClient.patience, in: world)
+        auditor = RetryingClient("restore-auditor", requestTimeout: KafkaClient.timeout, in: world)
     }
 
     /// Runs `chronik-server restore` on each machine, some of which then lose their power.

@@ -36,7 +36,7 @@ final class SecondClusters: @unchecked Sendable {
         else { return }
         let delay = Int64(generator.below(1 + Int(world.faultSeconds) * 1_000))
         world.simulation.after(.milliseconds(delay)) { [weak self] in
-            guard let self, !world.isMended else { return }
+            guard let self, !world.isHealed else { return }
             oldCopies = world.nodes.map { $0.disk.copy() }
         }
     }
@@ -54,7 +54,7 @@ final class SecondClusters: @unchecked Sendable {
             }
             backups.awaitPoint()
             for machine in machines { machine.end() }
-            world.tell("the second cluster ends after \(points) recovery points")
+            world.narrate("the second cluster ends after \(points) recovery points")
             backups.probe()
             backups.awaitPoint()
         }
@@ -62,7 +62,7 @@ final class SecondClusters: @unchecked Sendable {
     }
 
     private func startCopies() -> [SimulatedPlatform] {
-        world.tell("\(oldCopies == nil ? "fresh" : "old") copies of all disks start")
+        world.narrate("\(oldCopies == nil ? "fresh" : "old") copies of all disks start")
         let network = SimulatedNetwork(world.simulation)
         return zip(world.nodes, oldCopies ?? world.nodes.map { $0.disk.copy() }).map { node, disk in
             let settings = world.shape.settings(of: node.id, in: world.nodes.count)
@@ -71,7 +71,7 @@ final class SecondClusters: @unchecked Sendable {
     }
 
     private func startRehearsal() -> [SimulatedPlatform] {
-        world.tell("a restore is rehearsed")
+        world.narrate("a restore is rehearsed")
         let (disk, network) = (
             SimulatedFileSystem(world.simulation), SimulatedNetwork(world.simulation)
         )
@@ -112,7 +112,7 @@ final class SecondClusters: @unchecked Sendable {
                     await machine.loops[0].sleep(nanoseconds: .milliseconds(500))
                 }
             } catch {
-                world.tell("the \(role) on \(host) does not start: \(error)")
+                world.narrate("the \(role) on \(host) does not start: \(error)")
                 machine.end()
             }
         }

@@ -36,8 +36,8 @@ final class StoreFaults {
         return mount == .wrong ? wrongStore : store
     }
 
-    /// `tell` gets each fault that begins, with its kind.
-    func begin(in world: ClusterWorld, tell: @escaping (ClusterFaults, String) -> Void) {
+    /// `narrate` gets each fault that begins, with its kind.
+    func begin(in world: ClusterWorld, narrate: @escaping (ClusterFaults, String) -> Void) {
         let kinds = world.faults.intersection(.ofStore).subtracting([
             .restores, .clonedClusters, .rehearsals,
         ]).list
@@ -53,12 +53,12 @@ final class StoreFaults {
             hasClaim =
                 hasClaim || world.nodes.allSatisfy { $0.image.bucketClaim?.isWritten == true }
             guard kind != .wrongBucket || hasClaim && world.origin == nil else {
-                return begin(in: world, tell: tell)
+                return begin(in: world, narrate: narrate)
             }
-            tell(kind, "the store \(make(kind, in: world)) for \(milliseconds) ms")
+            narrate(kind, "the store \(make(kind, in: world)) for \(milliseconds) ms")
             after(.milliseconds(Int64(milliseconds)), in: world) { [self] in
                 end()
-                begin(in: world, tell: tell)
+                begin(in: world, narrate: narrate)
             }
         }
     }

@@ -37,7 +37,7 @@ final class TimeSeeker: @unchecked Sendable {
             && found.timestamp >= batch.maxTimestamp
         if !isRight, start.offset <= batch.baseOffset.rawValue {
             client.world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "\(place) has time \(batch.maxTimestamp) at \(batch.baseOffset), and node \(node) finds"
                     + " time \(found.timestamp) at \(found.offset)"
             )

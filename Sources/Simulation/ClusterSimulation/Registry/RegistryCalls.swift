@@ -55,7 +55,7 @@ struct RegistryCalls: Sendable {
         if entry.schema != schema || entry.version.subject != subject {
             report("answers the registration of \(schema) in \(subject) with \(json.text)")
         }
-        world.onTell?("node \(node) registers \(schema) with id \(entry.id) as \(entry.version)")
+        world.onNarrate?("node \(node) registers \(schema) with id \(entry.id) as \(entry.version)")
         world.counts.schemas += 1
         workload.record { $0.see(entry, during: time) }
         return entry
@@ -68,7 +68,7 @@ struct RegistryCalls: Sendable {
         workload.record { $0.request(state, of: version) }
         let request = RegistryRequest("DELETE", path, query: ["permanent": "\(state == .absent)"])
         guard case .success(_, let time) = await send(request) else { return false }
-        world.onTell?("node \(node) makes \(version) \(state.rawValue)")
+        world.onNarrate?("node \(node) makes \(version) \(state.rawValue)")
         workload.record { $0.see(version, as: state, during: time) }
         return true
     }
@@ -123,7 +123,7 @@ struct RegistryCalls: Sendable {
         let began = world.history.count
         do {
             let json = try await service.respond(to: request, as: Self.caller)
-            world.counts.answered += 1
+            world.counts.responseCount += 1
             return .success(json, during: began...world.history.count)
         } catch {
             if error.status == 404 && request.method == "GET" {
@@ -132,13 +132,13 @@ struct RegistryCalls: Sendable {
             if mayConflict, error.kind == .incompatible { return .failure }
             if error.status != 500 { report("answers \(request.name) with \(error.json.text)") }
             workload.lastFailure = "node \(node) fails \(request.name): \(error)"
-            world.onTell?(workload.lastFailure)
+            world.onNarrate?(workload.lastFailure)
             return .failure
         }
     }
 
     private func report(_ what: String) {
-        if !world.isOver { world.report(.wrongAnswer, "the registry of node \(node) \(what)") }
+        if !world.isOver { world.report(.wrongResponse, "the registry of node \(node) \(what)") }
     }
 
     private static func path(of version: SchemaLedger.Version) -> [String] {

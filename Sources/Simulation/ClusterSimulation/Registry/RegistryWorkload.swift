@@ -18,7 +18,7 @@ final class RegistryWorkload: @unchecked Sendable {
 
     private struct Call {
         let node: SimulatedNode
-        let life: Int
+        let incarnation: Int
         let began: Int64
     }
 
@@ -74,7 +74,9 @@ final class RegistryWorkload: @unchecked Sendable {
 
     var hasEnded: Bool { hasRun && pendingCalls.isEmpty }
 
-    private var pendingCalls: [Call] { calls.values.filter { $0.node.incarnation == $0.life } }
+    private var pendingCalls: [Call] {
+        calls.values.filter { $0.node.incarnation == $0.incarnation }
+    }
 
     private var now: Int64 { world.simulation.clock.monotonicNanoseconds }
 
@@ -207,9 +209,9 @@ final class RegistryWorkload: @unchecked Sendable {
         guard node.isUp, let service = node.node?.registry, let loops = node.platform?.loops else {
             return
         }
-        calls = calls.filter { $0.value.node.incarnation == $0.value.life }
+        calls = calls.filter { $0.value.node.incarnation == $0.value.incarnation }
         lastCall += 1
-        calls[lastCall] = Call(node: node, life: node.incarnation, began: now)
+        calls[lastCall] = Call(node: node, incarnation: node.incarnation, began: now)
         let requests = RegistryCalls(node: node.id, service: service, workload: self)
         Task(executorPreference: loops[client.generator.below(loops.count)]) { [self, lastCall] in
             await body(requests)

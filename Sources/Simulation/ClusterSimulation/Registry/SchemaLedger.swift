@@ -93,7 +93,7 @@ struct SchemaLedger {
             guard let id = versions[other]?.id, let schema = schemas[other.context]?[id],
                 SharedField(of: schema) ?? own != own
             else { continue }
-            violate(.wrongAnswer, "\(entry.version) is incompatible with version \(number)")
+            violate(.wrongResponse, "\(entry.version) is incompatible with version \(number)")
         }
     }
 

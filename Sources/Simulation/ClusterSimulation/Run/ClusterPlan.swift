@@ -110,7 +110,7 @@ package struct ClusterOutcome: Sendable {
     package var topics = 0
     package var leaders = 0
     /// Requests of all kinds that were answered.
-    package var answered = 0
+    package var responseCount = 0
     package var episodes = 0
     /// Acknowledged changes of users, ACLs and quotas.
     package var securityChanges = 0
@@ -124,8 +124,8 @@ package struct ClusterOutcome: Sendable {
     package var schemas = 0
     /// Active tasks that members of the streams group were given.
     package var tasks = 0
-    package var troubles: [(name: String, count: Int)] = []
-    package var troubleCount: Int { troubles.reduce(0) { $0 + $1.count } }
+    package var faultCounts: [(name: String, count: Int)] = []
+    package var faultCount: Int { faultCounts.reduce(0) { $0 + $1.count } }
     /// Nodes whose disk was replaced.
     package var replaced = 0
     package var secondsToHeal: Int64 = 0
@@ -142,12 +142,13 @@ package struct ClusterOutcome: Sendable {
         violations = earlier.violations + violations
         let counts: [WritableKeyPath<Self, Int>] = [
             \.produced, \.acknowledged, \.polled, \.commits, \.transactions, \.topics, \.leaders,
-            \.answered, \.episodes, \.replaced, \.securityChanges, \.logins, \.renewals, \.refusals,
+            \.responseCount, \.episodes, \.replaced, \.securityChanges, \.logins, \.renewals,
+            \.refusals,
             \.deliveries, \.schemas, \.tasks,
         ]
         for count in counts { self[keyPath: count] += earlier[keyPath: count] }
-        let all = earlier.troubles + troubles
-        troubles = ClusterFaults.names
+        let all = earlier.faultCounts + faultCounts
+        faultCounts = ClusterFaults.names
             .map { kind in
                 (kind.name, all.filter { $0.name == kind.name }.reduce(0) { $0 + $1.count })
             }

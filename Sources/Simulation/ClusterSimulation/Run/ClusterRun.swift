@@ -9,7 +9,7 @@ import Simulator
 /// what its clients saw must be what a log may show them.
 package final class ClusterRun {
     private let world: ClusterWorld
-    private let troubles: Troubles
+    private let injector: FaultInjector
     private var producers: [SimulatedProducer] = []
     private var consumers: [AssignedConsumer] = []
     private var members: [GroupMember] = []
@@ -32,7 +32,7 @@ package final class ClusterRun {
 
     private init(_ world: ClusterWorld) {
         self.world = world
-        troubles = Troubles(world)
+        injector = FaultInjector(world)
         operatorClient = Operator(in: world)
         configurer = Configurer(in: world)
         let consumers = GroupWorkload("churn", speaking: world.plan.groupProtocols, in: world)
@@ -51,22 +51,22 @@ package final class ClusterRun {
         undo = UndoWorkload(in: world)
     }
 
-    /// Plays a run to its end; `tell` hears what happens, as it happens.
+    /// Plays a run to its end; `narrate` hears what happens, as it happens.
     package static func play(
         _ plan: ClusterPlan,
         keepsHistory: Bool = false,
-        tell: ((String) -> Void)? = nil
+        narrate: ((String) -> Void)? = nil
     ) -> ClusterOutcome {
         play(
             plan.withDrawnWorkloads,
             keepsHistory: keepsHistory,
-            tell: tell,
+            narrate: narrate,
             script: playDrawnFaults
         )
     }
 
-    private static func playDrawnFaults(_ world: ClusterWorld, _ troubles: Troubles) {
-        troubles.begin()
+    private static func playDrawnFaults(_ world: ClusterWorld, _ injector: FaultInjector) {
+        injector.begin()
         _ = world.simulation.run(for: .seconds(world.faultSeconds))
     }
 
@@ -74,23 +74,23 @@ package final class ClusterRun {
     static func play(
         _ plan: ClusterPlan,
         keepsHistory: Bool = false,
-        tell: ((String) -> Void)? = nil,
-        script: (ClusterWorld, Troubles) -> Void
+        narrate: ((String) -> Void)? = nil,
+        script: (ClusterWorld, FaultInjector) -> Void
     ) -> ClusterOutcome {
-        Logger.configure(level: tell == nil ? .error : .warning, format: .text)
+        Logger.configure(level: narrate == nil ? .error : .warning, format: .text)
         PlantedClusterBug.plant(plan.plant)
         CoverageMark.startCounting()
         defer { CoverageMark.watch(nil) }
-        let run = ClusterRun(ClusterWorld(plan, tell: tell)).play(script)
+        let run = ClusterRun(ClusterWorld(plan, narrate: narrate)).play(script)
         if keepsHistory { run.outcome.history = run.world.history.map(\.line) }
         return run.outcome
     }
 
     /// Returns the run of the last cluster: this one, or the one restored from its bucket.
-    private func play(_ script: (ClusterWorld, Troubles) -> Void) -> ClusterRun {
+    private func play(_ script: (ClusterWorld, FaultInjector) -> Void) -> ClusterRun {
         if boot() {
             begin()
-            script(world, troubles)
+            script(world, injector)
             if let plan = world.shape.objectStorage?.restore, awaitRestorablePoint() {
                 return playRestore(plan)
             }
@@ -104,7 +104,7 @@ package final class ClusterRun {
     private func check(restored: WrittenPoint? = nil) {
         world.isOver = true
         for node in world.nodes where node.selfRestarts > 0 && !node.isRolledBack {
-            world.report(.wrongAnswer, "node \(node.id) took its own disk for an old copy")
+            world.report(.wrongResponse, "node \(node.id) took its own disk for an old copy")
         }
         recordCompactedTopics()
         world.add(HistoryChecker.check(world.history))
@@ -160,7 +160,7 @@ package final class ClusterRun {
         guard let backups else { return false }
         let isRecent = backups.restorablePoints.last?.requestedAt ?? 0 > world.history.count / 3
         if !isRecent || generator.chance(1, in: 6) {
-            troubles.mend()
+            injector.heal()
             guard bringUp(), waitForNewestLevel() else { return false }
             _ = world.simulation.run(for: .seconds(3)) {
                 world.transactions == nil || world.counts.transactions >= 4
@@ -172,8 +172,10 @@ package final class ClusterRun {
     }
 
     private func playRestore(_ plan: ObjectStoragePlan.Restore) -> ClusterRun {
-        troubles.mend()
-        world.tell("the cluster \(plan.leavesOldClusterRunning ? "is given up" : "is destroyed")")
+        injector.heal()
+        world.narrate(
+            "the cluster \(plan.leavesOldClusterRunning ? "is given up" : "is destroyed")"
+        )
         if !plan.leavesOldClusterRunning {
             destroy()
             // A root that is still on its way would expire the point that is chosen.
@@ -182,22 +184,22 @@ package final class ClusterRun {
         let points = backups?.restorablePoints ?? []
         let chosen =
             generator.chance(1, in: 3) ? points.dropLast().last ?? points.last : points.last
-        if chosen != nil { troubles.count(.restores) }
+        if chosen != nil { injector.count(.restores) }
         check(restored: chosen)
         guard let point = chosen, world.violations.isEmpty else {
             endMachines()
             return self
         }
-        world.tell("recovery point \(point.root.id) is restored to \(plan.nodes) nodes")
+        world.narrate("recovery point \(point.root.id) is restored to \(plan.nodes) nodes")
         let next = ClusterRun(ClusterWorld(restoring: point, of: world, nodes: plan.nodes))
-        world.onTell = nil
+        world.onNarrate = nil
         if let security { next.security?.restore(from: point, of: security) }
         if let shares { next.shares?.restore(from: point, of: shares) }
         if let registry { next.registry?.restore(from: point, of: registry) }
         if next.restore?.prepareNodes() == true {
             for node in next.world.nodes { node.start() }
             next.begin()
-            Self.playDrawnFaults(next.world, next.troubles)
+            Self.playDrawnFaults(next.world, next.injector)
             destroy()
             next.heal()
         }
@@ -216,7 +218,7 @@ package final class ClusterRun {
     // MARK: The beginning
 
     private func boot() -> Bool {
-        if world.faults.contains(.foreignDisks) { troubles.diskMistakes.runEarlierCluster() }
+        if world.faults.contains(.foreignDisks) { injector.diskMistakes.runEarlierCluster() }
         for node in world.nodes { node.start() }
         guard
             wait("the nodes are up", seconds: 60, { self.world.nodes.allSatisfy { $0.isUp } })
@@ -342,7 +344,7 @@ package final class ClusterRun {
         if let undo { administer { await undo.run() } }
         if let restore { Task(executorPreference: loop) { await restore.run() } }
         if let membership { Task(executorPreference: loop) { await membership.run() } }
-        troubles.watchMarks()
+        injector.watchMarks()
     }
 
     /// Starts a client that changes topics; in a restored cluster, once those have been checked.
@@ -358,13 +360,13 @@ package final class ClusterRun {
     private var expected: [SimulatedNode] { world.nodes.filter { !$0.isWiped } }
 
     private func heal() {
-        let mended = world.simulation.clock.monotonicNanoseconds
-        troubles.mend()
+        let healed = world.simulation.clock.monotonicNanoseconds
+        injector.heal()
         guard bringUp(), waitForNewestLevel() else { return }
         if let membership {
             let what = "the node that joined is removed"
             guard wait(what, seconds: 120, { membership.hasEnded }) else { return }
-            for _ in 0..<membership.removals { troubles.count(.membership) }
+            for _ in 0..<membership.removals { injector.count(.membership) }
         }
         world.areProducersEnding = true
         guard
@@ -384,21 +386,21 @@ package final class ClusterRun {
         guard waitForSecurity(), waitForTransactions(), waitForShareGroups(), waitForRegistry(),
             undo?.finish() ?? true
         else { return }
-        let finale = Finale(world, expected.map(\.id), groups)
-        guard perform("replicas are equal", seconds: 120, { await finale.awaitEqual() }) else {
+        let finalChecks = FinalChecks(world, expected.map(\.id), groups)
+        guard perform("replicas are equal", seconds: 120, { await finalChecks.awaitEqual() }) else {
             let world = world
-            world.tell(finale.state)
+            world.narrate(finalChecks.state)
             _ = perform("replicas are described", seconds: 10) {
-                for line in await finale.describe() { world.tell(line) }
+                for line in await finalChecks.describe() { world.narrate(line) }
             }
             return
         }
         outcome.secondsToHeal =
-            (world.simulation.clock.monotonicNanoseconds - mended) / 1_000_000_000
+            (world.simulation.clock.monotonicNanoseconds - healed) / 1_000_000_000
         guard waitForSoundFiles(), waitForLossReports() else { return }
         guard wait("consumers are done", seconds: 60, { consumers.allSatisfy(\.hasEnded) }) else {
             for consumer in consumers where !consumer.hasEnded {
-                world.tell("\(consumer.name) is at \(consumer.position) of \(consumer.place)")
+                world.narrate("\(consumer.name) is at \(consumer.position) of \(consumer.place)")
             }
             return
         }
@@ -418,15 +420,15 @@ package final class ClusterRun {
                 }
             )
         else { return }
-        for loss in expected.compactMap(configurer.loss) { world.report(.wrongAnswer, loss) }
-        _ = perform("everything is read", seconds: 240) { await finale.readEverything() }
+        for loss in expected.compactMap(configurer.loss) { world.report(.wrongResponse, loss) }
+        _ = perform("everything is read", seconds: 240) { await finalChecks.readEverything() }
         for node in world.nodes where node.isWiped && node.isUp {
-            world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
+            world.report(.wrongResponse, "node \(node.id) was wiped, and taken in all the same")
         }
         if world.violations.isEmpty { UndoWorkload.awaitExpiry(in: world) }
         if world.violations.isEmpty { backups?.awaitCollection() }
         if world.violations.isEmpty, let backups {
-            for kind in secondClusters?.play(beside: backups) ?? [] { troubles.count(kind) }
+            for kind in secondClusters?.play(beside: backups) ?? [] { injector.count(kind) }
         }
     }
 
@@ -458,7 +460,7 @@ package final class ClusterRun {
         let isDone = perform("share groups settle every record", seconds: 120) {
             await shares.finish()
         }
-        if !isDone { world.tell(shares.unfinished) }
+        if !isDone { world.narrate(shares.unfinished) }
         return isDone
     }
 
@@ -468,7 +470,7 @@ package final class ClusterRun {
         let isDone = perform("all nodes register, and list the same schemas", seconds: 120) {
             await registry.awaitConvergence(of: nodes)
         }
-        if !isDone { world.tell(registry.lastFailure) }
+        if !isDone { world.narrate(registry.lastFailure) }
         return isDone
     }
 
@@ -476,7 +478,7 @@ package final class ClusterRun {
         let isStable = perform("all partitions have owners", seconds: group.secondsToStabilize) {
             await group.waitUntilStable()
         }
-        if !isStable, let reason = group.instability { world.tell(reason) }
+        if !isStable, let reason = group.instability { world.narrate(reason) }
         return isStable
     }
 
@@ -486,7 +488,7 @@ package final class ClusterRun {
         for seconds in [1, 2, 4, 8, 15, 30, 60, 0] as [Int64] {
             damage = expected.flatMap { FileCheck.damage(on: $0, in: world) }
             guard let first = damage.first else { return true }
-            world.tell("not yet repaired: \(first)")
+            world.narrate("not yet repaired: \(first)")
             _ = world.simulation.run(for: .seconds(seconds))
         }
         for line in damage { world.report(.notConverged, "not repaired within 120 s: \(line)") }
@@ -504,11 +506,11 @@ package final class ClusterRun {
     /// Tells what has kept producers.
     private func describe(_ lanes: [ProducerLane]) {
         let world = world
-        let finale = Finale(world, expected.map(\.id), groups)
+        let finalChecks = FinalChecks(world, expected.map(\.id), groups)
         _ = perform("what they write to is described", seconds: 10) {
             for lane in lanes {
-                world.tell(lane.description)
-                for line in await finale.describe(lane.place) { world.tell(line) }
+                world.narrate(lane.description)
+                for line in await finalChecks.describe(lane.place) { world.narrate(line) }
             }
         }
     }
@@ -523,7 +525,7 @@ package final class ClusterRun {
         _ = simulation.run(for: .seconds(20)) { [self] in
             expected.allSatisfy { $0.state == .up || $0.state == .down }
         }
-        for node in expected where troubles.mustRestart(node) {
+        for node in expected where injector.mustRestart(node) {
             // It may be the run's only fault, after which `acks=1` promises nothing.
             world.record(.fault("node \(node.id) is killed, to start afresh"))
             node.kill()
@@ -533,8 +535,8 @@ package final class ClusterRun {
         var attempts = 0
         let isUp = wait("all nodes are up", seconds: 60) {
             for node in expected where node.state == .down && attempts < Self.mostAttempts {
-                let problem = node.problem ?? "its process is gone"
-                world.report(.notConverged, "node \(node.id) does not start: \(problem)")
+                let failure = node.failure ?? "its process is gone"
+                world.report(.notConverged, "node \(node.id) does not start: \(failure)")
                 attempts += 1
                 node.start()
             }
@@ -560,7 +562,7 @@ package final class ClusterRun {
         outcome.transactions = world.counts.transactions
         outcome.topics = world.counts.topics
         outcome.leaders = world.counts.reigns
-        outcome.answered = world.counts.answered
+        outcome.responseCount = world.counts.responseCount
         outcome.securityChanges = world.counts.securityChanges
         outcome.logins = world.counts.logins
         outcome.renewals = world.counts.renewals
@@ -570,7 +572,7 @@ package final class ClusterRun {
         outcome.tasks = world.counts.tasks
         outcome.episodes = world.course.episodeCount
         outcome.replaced = world.nodes.count(where: \.isReplaced)
-        outcome.troubles = troubles.counts.filter { $0.count > 0 }
+        outcome.faultCounts = injector.counts.filter { $0.count > 0 }
         outcome.lastEvents = world.lastEvents
         outcome.marks = CoverageMark.tally
     }

@@ -52,13 +52,13 @@ struct WorldCounts {
     var schemas = 0
     var tasks = 0
     /// Requests of all kinds that were answered.
-    var answered = 0
+    var responseCount = 0
     /// Leaders of partitions that clients heard of, each in its term.
     private(set) var reigns = 0
     private var epochs: [TopicPartition: Int32] = [:]
 
     /// A client hears of a leader, whom others may know.
-    mutating func heard(_ epoch: Int32, of place: TopicPartition) {
+    mutating func recordEpoch(_ epoch: Int32, of place: TopicPartition) {
         guard epoch > epochs[place] ?? -1 else { return }
         epochs[place] = epoch
         reigns += 1
@@ -111,7 +111,7 @@ final class ClusterWorld: @unchecked Sendable {
     private(set) var violations: [HistoryViolation] = []
     var counts = WorldCounts()
     /// Told what happens, as it happens.
-    var onTell: ((String) -> Void)?
+    var onNarrate: ((String) -> Void)?
     private var story: [String] = []
     private static let storyLength = 40
 
@@ -120,7 +120,7 @@ final class ClusterWorld: @unchecked Sendable {
     var closedTopics: Set<String> = []
     var areGroupsEnding = false
     /// No more trouble is made.
-    var isMended = false
+    var isHealed = false
     /// Who leads the metadata, as somebody said last.
     var controller: Int32?
     /// Where ``Configurer`` begins to count `retention.ms` up: for ever, or so little that a clock that
@@ -165,9 +165,9 @@ final class ClusterWorld: @unchecked Sendable {
     private var producerIDs: [Int64: String] = [:]
     private var probeGenerator: ClusterGenerator
 
-    init(_ plan: ClusterPlan, tell: ((String) -> Void)?) {
+    init(_ plan: ClusterPlan, narrate: ((String) -> Void)?) {
         self.plan = plan
-        onTell = tell
+        onNarrate = narrate
         simulation = Simulation(seed: plan.seed)
         var generator = simulation.makeGenerator()
         var storeGenerator = ObjectStoragePlan.generator(for: plan)
@@ -213,7 +213,7 @@ final class ClusterWorld: @unchecked Sendable {
         var plan = old.plan
         plan.nodes = count
         self.plan = plan
-        (simulation, bucket, onTell) = (old.simulation, old.bucket, old.onTell)
+        (simulation, bucket, onNarrate) = (old.simulation, old.bucket, old.onNarrate)
         faults = old.faults.subtracting(
             count < 3 ? [.restores, .upgrades, .needingPeers] : [.restores, .upgrades]
         )
@@ -281,10 +281,10 @@ final class ClusterWorld: @unchecked Sendable {
         if faults.contains(.membership), origin == nil {
             let id = Int32(plan.nodes + 1)
             guest = SimulatedNode(id, of: plan.nodes, simulation, shape, bucket: bucket)
-            guest?.tell = { [unowned self] in self.tell($0) }
+            guest?.narrate = { [unowned self] in self.narrate($0) }
         }
         for node in nodes {
-            node.tell = { [unowned self] in self.tell($0) }
+            node.narrate = { [unowned self] in self.narrate($0) }
             if faults.contains(.upgrades) { node.maxFeatureLevel = Upgrades.firstLevel(of: plan) }
             node.disk.lies.aboutSync = plan.plant == .lyingSync
         }
@@ -391,10 +391,10 @@ final class ClusterWorld: @unchecked Sendable {
         return max(restoredEvents, history.lastIndex { $0.time < time } ?? 0)
     }
 
-    func tell(_ line: String) {
+    func narrate(_ line: String) {
         let seconds = simulation.clock.monotonicNanoseconds / 1_000_000
         let text = "\(seconds / 1_000).\(String(seconds % 1_000 + 1_000).dropFirst()) \(line)"
-        onTell?(text)
+        onNarrate?(text)
         if story.count == Self.storyLength { story.removeFirst() }
         story.append(text)
     }
@@ -402,7 +402,7 @@ final class ClusterWorld: @unchecked Sendable {
     var lastEvents: [String] { story }
 
     func report(_ rule: HistoryViolation.Rule, _ what: String) {
-        tell("\(rule.rawValue): \(what)")
+        narrate("\(rule.rawValue): \(what)")
         guard violations.count < 20 else { return }
         violations.append(HistoryViolation(rule, what))
     }
@@ -456,12 +456,12 @@ final class ClusterWorld: @unchecked Sendable {
 
     func producerStarted(_ name: String, id: Int64) {
         if let other = producerIDs.updateValue(name, forKey: id) {
-            report(.wrongAnswer, "\(other) and \(name) were both given producer id \(id)")
+            report(.wrongResponse, "\(other) and \(name) were both given producer id \(id)")
         }
     }
 
     /// Who has won an election, by group and term.
-    private var winners: [[UInt64]: (node: Int32, life: Int)] = [:]
+    private var winners: [[UInt64]: (node: Int32, incarnation: Int)] = [:]
     private var newestTerms: [UInt64: UInt64] = [:]
 
     /// A cluster that goes back to a backup uses its terms again.
@@ -503,7 +503,7 @@ final class ClusterWorld: @unchecked Sendable {
     /// A node may start with metadata that still names a topic whose files it has removed.
     func damageFound(by node: SimulatedNode, _ mark: CoverageMark, group: UInt64) {
         if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
-        report(.wrongAnswer, "node \(node.id) reached \(mark.rawValue), and no fault damaged it")
+        report(.wrongResponse, "node \(node.id) reached \(mark.rawValue), and no fault damaged it")
     }
 
     func jobsDropped(by node: SimulatedNode, of group: UInt64) {
@@ -533,7 +533,7 @@ final class ClusterWorld: @unchecked Sendable {
         // The CRC and the header fields it covers identify the batch, in the codec it is stored in.
         let rules = RecordRules(compressor: shape.codec.map { Compressor($0) })
         guard let stored = try? rules.check(batch, with: RecordDecoder()).batch else {
-            return report(.wrongAnswer, "\(producer.name): a malformed batch was acknowledged")
+            return report(.wrongResponse, "\(producer.name): a malformed batch was acknowledged")
         }
         let key = stored.bytes[17..<RecordBatch.headerBytes].array
         let endings = [".wal", ".log"]

@@ -55,8 +55,8 @@ struct Course {
     }
 
     /// How long it takes until so much more time of trouble has passed; `nil` if there is no more.
-    func delay(of trouble: Int64, at now: Int64) -> Int64? {
-        var left = trouble
+    func delay(of fault: Int64, at now: Int64) -> Int64? {
+        var left = fault
         for episode in episodes where now < episode.upperBound {
             let from = max(now, episode.lowerBound)
             if from + left < episode.upperBound { return from + left - now }

@@ -109,7 +109,7 @@ final class SaslClient {
         request.authBytes = ByteSlice(scram.firstMessage)
         guard let challenge = await call(request) else { return .noResponse }
         guard let proof = try? scram.proof(for: challenge.authBytes.array) else {
-            world.report(.wrongAnswer, "node \(node.id) sends \(user) no SCRAM challenge")
+            world.report(.wrongResponse, "node \(node.id) sends \(user) no SCRAM challenge")
             return .noResponse
         }
         request.authBytes = ByteSlice(proof.message)
@@ -118,7 +118,7 @@ final class SaslClient {
         guard last.errorCode == 0, proof.accepts(serverFinal: last.authBytes.array),
             last.sessionLifetimeMs == sessionMilliseconds
         else {
-            world.report(.wrongAnswer, "node \(node.id) ends the login of \(user) with \(last)")
+            world.report(.wrongResponse, "node \(node.id) ends the login of \(user) with \(last)")
             return .noResponse
         }
         return .accepted

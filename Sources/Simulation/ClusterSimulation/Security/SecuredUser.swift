@@ -115,7 +115,7 @@ final class SecuredUser: @unchecked Sendable {
             )
         }
         if outcome == .refused, !matches.contains(false) {
-            world.report(.wrongAnswer, "node \(node.id) refuses the password of \(account.name)")
+            world.report(.wrongResponse, "node \(node.id) refuses the password of \(account.name)")
         }
         return outcome == .accepted
     }
@@ -140,7 +140,7 @@ final class SecuredUser: @unchecked Sendable {
         let places = base.generator.chance(1, in: 2) ? [place] : [place, absentPlace]
         let request = request(key: key, value: value, to: places)
         let floor = monitor.floor(of: node)
-        let response = await client.ask(node, request, version: 9, within: KafkaClient.patience)
+        let response = await client.ask(node, request, version: 9, within: KafkaClient.timeout)
         var (phase, offset) = (HistoryEvent.Phase.unknown, Int64(-1))
         for topic in response?.responses ?? [] {
             guard let result = topic.partitionResponses.first else { continue }
@@ -194,7 +194,10 @@ final class SecuredUser: @unchecked Sendable {
             check(.describe, on: name, 0, of: node, from: floor)
         }
         if let broker = response.brokers.first(where: { $0.port != SecurityPlan.saslPort }) {
-            world.report(.wrongAnswer, "node \(node.id) sends a SASL client to port \(broker.port)")
+            world.report(
+                .wrongResponse,
+                "node \(node.id) sends a SASL client to port \(broker.port)"
+            )
         }
     }
 
@@ -226,7 +229,9 @@ final class SecuredUser: @unchecked Sendable {
         var action: String { "\(account.name) to \(operation) \(topic) after \(floor) changes" }
         if error == .topicAuthorizationFailed {
             world.counts.refusals += 1
-            if !legal.mayRefuse { world.report(.wrongAnswer, "node \(node.id) refuses \(action)") }
+            if !legal.mayRefuse {
+                world.report(.wrongResponse, "node \(node.id) refuses \(action)")
+            }
         } else if Self.authorizedErrors.contains(error), !legal.mayAllow {
             world.report(.unauthorized, "node \(node.id) allows \(action), with \(error)")
         }

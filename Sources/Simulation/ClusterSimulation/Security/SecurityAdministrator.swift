@@ -107,7 +107,7 @@ final class SecurityAdministrator {
             code = await send(record, to: node)
         }
         if code == ErrorCode.clusterAuthorizationFailed.rawValue {
-            world.report(.wrongAnswer, "node \(node.id) refuses the bootstrap user")
+            world.report(.wrongResponse, "node \(node.id) refuses the bootstrap user")
         }
         guard code == 0 else { return false }
         monitor.acknowledge(by: node)

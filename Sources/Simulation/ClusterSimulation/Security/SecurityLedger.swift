@@ -25,7 +25,7 @@ struct SecurityLedger {
     }
 
     /// When a change was acknowledged: in virtual time, and as the length of the history.
-    struct Moment {
+    struct ClockReading {
         let time: Int64
         let event: Int
     }
@@ -34,7 +34,7 @@ struct SecurityLedger {
         let key: Key
         /// `nil` for a removal.
         let value: SecurityRecord?
-        var acknowledged: Moment?
+        var acknowledged: ClockReading?
     }
 
     private var changes: [Change] = []
@@ -61,7 +61,7 @@ struct SecurityLedger {
     }
 
     /// The change that was proposed last has succeeded.
-    mutating func acknowledge(at moment: Moment) {
+    mutating func acknowledge(at moment: ClockReading) {
         let key = changes[end - 1].key
         changes[end - 1].acknowledged = moment
         unacknowledged[key]?.removeLast()
@@ -69,7 +69,7 @@ struct SecurityLedger {
     }
 
     /// The position after the last change whose acknowledgement matches.
-    func position(acknowledged matches: (Moment) -> Bool) -> Int {
+    func position(acknowledged matches: (ClockReading) -> Bool) -> Int {
         changes.lastIndex { $0.acknowledged.map(matches) ?? false }.map { $0 + 1 } ?? 0
     }
 

@@ -54,11 +54,11 @@ final class SecurityWorkload: @unchecked Sendable {
         // A node that is lost for good may hold the cluster at a level without users.
         guard nodes.contains(where: { $0.image.featureLevel >= .level2 }) else { return }
         await administrator.admit(.newcomer)
-        world.tell("a new user is created")
+        world.narrate("a new user is created")
         while !monitor.haveConverged(nodes) {
             await world.clients.loops[0].sleep(nanoseconds: Self.checkInterval)
         }
-        world.tell("all nodes have the same users, ACLs and quotas")
+        world.narrate("all nodes have the same users, ACLs and quotas")
         await SecuredUser(.newcomer, of: place, plan, monitor, in: world).awaitService(by: nodes)
     }
 

@@ -38,25 +38,25 @@ final class ShareWorker: @unchecked Sendable {
 
     func chance(oneIn count: Int) -> Bool { client.generator.chance(1, in: count) }
 
-    func tell(_ text: @autoclosure () -> String) {
-        world.onTell?("\(now / 1_000_000) ms: \(client.name) \(text())")
+    func narrate(_ text: @autoclosure () -> String) {
+        world.onNarrate?("\(now / 1_000_000) ms: \(client.name) \(text())")
     }
 
-    private var misbehaves: Bool { !world.isMended || decisions < Self.minFailingDeliveries }
+    private var misbehaves: Bool { !world.isHealed || decisions < Self.minFailingDeliveries }
 
     func run() async {
-        var lives = 0
+        var incarnations = 0
         while !group.isEnding {
             guard !group.isAbsent(at: now) else {
                 await client.pause(upTo: .milliseconds(200))
                 continue
             }
-            lives += 1
+            incarnations += 1
             isPoisoned = false
-            memberID = world.producerName("\(client.name)-\(lives)")
+            memberID = world.producerName("\(client.name)-\(incarnations)")
             (epoch, nextHeartbeat, assigned, uncertainNodes) = (0, 0, [:], [])
             let exit = await work()
-            tell("ends: \(exit)")
+            narrate("ends: \(exit)")
             for (_, session) in sessions.sorted(by: { $0.key < $1.key }) {
                 if exit == .close { await session.close() }
                 session.disconnect()
@@ -81,7 +81,7 @@ final class ShareWorker: @unchecked Sendable {
             case 0: return .close
             case 1: return .crash
             case 2:
-                tell("stalls")
+                narrate("stalls")
                 await client.pause(upTo: .milliseconds(group.plan.rules.lockDuration * 2))
             default: break
             }
@@ -154,9 +154,9 @@ final class ShareWorker: @unchecked Sendable {
             if let assignment = response.assignment { adopt(assignment) }
         case .refused(let error, _):
             if ![.unknownMemberId, .fencedMemberEpoch, .groupIdNotFound].contains(error) {
-                world.report(.wrongAnswer, "\(client.name) gets \(error) for its heartbeat")
+                world.report(.wrongResponse, "\(client.name) gets \(error) for its heartbeat")
             }
-            tell("joins again after \(error)")
+            narrate("joins again after \(error)")
             (epoch, assigned) = (0, [:])
         // The response that was lost may have had an assignment.
         case .unknown: epoch = 0
@@ -174,6 +174,6 @@ final class ShareWorker: @unchecked Sendable {
                 assigned[TopicPartition(topic: topic, partition: index)] = entry.topicId
             }
         }
-        tell("is assigned \(assigned.keys.sorted())")
+        narrate("is assigned \(assigned.keys.sorted())")
     }
 }

@@ -74,7 +74,7 @@ final class ShareWorkload: @unchecked Sendable {
                 ShareWorker("\(group.name)-w\($0)", of: group, in: world)
             }
         }
-        admin = RetryingClient("share-admin", requestTimeout: KafkaClient.patience, in: world)
+        admin = RetryingClient("share-admin", requestTimeout: KafkaClient.timeout, in: world)
     }
 
     /// Takes over what the recovery point must and may have of the groups of `old`.
@@ -151,8 +151,8 @@ final class ShareWorkload: @unchecked Sendable {
         await retry { world.nodes.allSatisfy { $0.node == nil || Self.hasQueue($0) } }
         guard stage != .abandoned else { return }
         stage = .running
-        world.onTell?("\(plan.queue)")
-        for group in plan.groups { world.onTell?("\(group.rules) reads \(group.topics)") }
+        world.onNarrate?("\(plan.queue)")
+        for group in plan.groups { world.onNarrate?("\(group.rules) reads \(group.topics)") }
         for worker in workers { Task(executorPreference: client.loop) { await worker.run() } }
         Task(executorPreference: client.loop) { await self.startProducers() }
     }

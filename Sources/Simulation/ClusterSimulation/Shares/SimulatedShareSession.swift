@@ -138,14 +138,14 @@ final class SimulatedShareSession: @unchecked Sendable {
         }
         guard let response = await ask(request, errorCode: \.errorCode) else { return }
         for entry in pending {
-            let answer = response.responses.filter { $0.topicId == topicIDs[entry.place] }
+            let reply = response.responses.filter { $0.topicId == topicIDs[entry.place] }
                 .flatMap(\.partitions).first { $0.partitionIndex == entry.place.partition }
-            confirm(entry, errorCode: answer?.errorCode)
+            confirm(entry, errorCode: reply?.errorCode)
         }
     }
 
     private func confirm(_ pending: Pending, errorCode: Int16?) {
-        worker.tell("acknowledges \(pending.ranges) of \(pending.place): \(errorCode ?? -1)")
+        worker.narrate("acknowledges \(pending.ranges) of \(pending.place): \(errorCode ?? -1)")
         guard let errorCode else { return report("no result for \(pending.place)") }
         guard errorCode != ErrorCode.invalidRecordState.rawValue,
             isSuccess(errorCode, pending.place)
@@ -184,12 +184,12 @@ final class SimulatedShareSession: @unchecked Sendable {
             if let index = group.history.lostFetches[place]?.lastIndex(of: sentAt) {
                 group.history.lostFetches[place]?.remove(at: index)
             }
-            let answer = response.responses.filter { $0.topicId == topicIDs[place] }
+            let reply = response.responses.filter { $0.topicId == topicIDs[place] }
                 .flatMap(\.partitions).first { $0.partitionIndex == place.partition }
             if let entry = pending.first(where: { $0.place == place }) {
-                confirm(entry, errorCode: answer?.acknowledgeErrorCode)
+                confirm(entry, errorCode: reply?.acknowledgeErrorCode)
             }
-            guard let answer, isSuccess(answer.errorCode, place) else { continue }
+            guard let reply, isSuccess(reply.errorCode, place) else { continue }
             var fetch = ShareHistory.Fetch(
                 place,
                 session: number,
@@ -198,7 +198,7 @@ final class SimulatedShareSession: @unchecked Sendable {
             )
             fetch.term = terms[place] == termsNow[place] ? terms[place] : nil
             fetch.clocks = group.history.clocks
-            take(answer, as: fetch)
+            take(reply, as: fetch)
         }
         let acquired = response.responses.flatMap(\.partitions).flatMap(\.acquiredRecords)
             .reduce(0) { $0 + $1.lastOffset - $1.firstOffset + 1 }
@@ -279,10 +279,10 @@ final class SimulatedShareSession: @unchecked Sendable {
         return terms
     }
 
-    private func take(_ answer: ShareFetchResponse.PartitionData, as empty: ShareHistory.Fetch) {
-        guard !answer.acquiredRecords.isEmpty else { return }
+    private func take(_ response: ShareFetchResponse.PartitionData, as empty: ShareHistory.Fetch) {
+        guard !response.acquiredRecords.isEmpty else { return }
         var (fetch, records) = (empty, [Int64: Record]())
-        for bytes in ReplicaView.split(answer.records.joined() ?? ByteSlice()) {
+        for bytes in ReplicaView.split(response.records.joined() ?? ByteSlice()) {
             guard let batch = try? RecordBatch.framed(bytes), batch.isIntact,
                 let decoded = try? batch.records()
             else { return report("a damaged batch of \(fetch.place)") }
@@ -291,9 +291,9 @@ final class SimulatedShareSession: @unchecked Sendable {
             }
         }
         var next: Int64 = 0
-        for range in answer.acquiredRecords {
+        for range in response.acquiredRecords {
             guard next <= range.firstOffset, range.firstOffset <= range.lastOffset else {
-                return report("acquired records out of order: \(answer.acquiredRecords)")
+                return report("acquired records out of order: \(response.acquiredRecords)")
             }
             next = range.lastOffset + 1
             for offset in range.firstOffset..<next {
@@ -306,10 +306,12 @@ final class SimulatedShareSession: @unchecked Sendable {
                 }
             }
         }
-        let ranges = answer.acquiredRecords.lazy.map {
+        let ranges = response.acquiredRecords.lazy.map {
             "\($0.firstOffset)-\($0.lastOffset) (\($0.deliveryCount))"
         }
-        worker.tell("gets \(ranges.joined(separator: ", ")) of \(fetch.place) from node \(node.id)")
+        worker.narrate(
+            "gets \(ranges.joined(separator: ", ")) of \(fetch.place) from node \(node.id)"
+        )
         worker.world.counts.deliveries += fetch.deliveries.count
         group.history.fetches.append(fetch)
     }
@@ -335,7 +337,7 @@ final class SimulatedShareSession: @unchecked Sendable {
             return response
         }
         if let code = response.map(errorCode) {
-            worker.tell("gets error \(code) for its session with node \(node.id)")
+            worker.narrate("gets error \(code) for its session with node \(node.id)")
             // Only a late request of its own can have ended the session.
             let isSessionError = ErrorCode(rawValue: code)?.isRetriable == true
             if !isSessionError || !worker.uncertainNodes.contains(node.id) {
@@ -356,6 +358,6 @@ final class SimulatedShareSession: @unchecked Sendable {
     }
 
     private func report(_ what: String) {
-        worker.world.report(.wrongAnswer, "\(client.name) gets \(what) from node \(node.id)")
+        worker.world.report(.wrongResponse, "\(client.name) gets \(what) from node \(node.id)")
     }
 }

@@ -28,7 +28,7 @@ final class RetryingClient: @unchecked Sendable {
     private var coordinators: [Destination: Int32] = [:]
     private(set) var isClosed = false
     /// How many requests may still take effect, for all that the client knows.
-    private(set) var unanswered = 0
+    private(set) var lostResponses = 0
 
     init(_ name: String, requestTimeout: Int64, in world: ClusterWorld) {
         client = KafkaClient(name, in: world)
@@ -64,7 +64,7 @@ final class RetryingClient: @unchecked Sendable {
                 if !error.isRetriable { return .refused(error, isCertain: isCertain) }
             }
             isCertain = false
-            unanswered += 1
+            lostResponses += 1
             forget(destination)
         }
         return .unknown
@@ -104,7 +104,7 @@ final class RetryingClient: @unchecked Sendable {
             $0.errorCode != 0 ? $0.errorCode : $0.topics.first?.partitions.first?.errorCode
         }
         if case .refused(let error, _) = outcome {
-            world.report(.wrongAnswer, "\(client.name) gets \(error) for the offsets of \(group)")
+            world.report(.wrongResponse, "\(client.name) gets \(error) for the offsets of \(group)")
         }
         guard case .done(let response) = outcome,
             let offset = response.topics.first?.partitions.first?.committedOffset

@@ -19,7 +19,7 @@ final class TransactionWorkload: @unchecked Sendable {
     private var world: ClusterWorld { client.world }
 
     init(in world: ClusterWorld) {
-        auditor = RetryingClient("auditor", requestTimeout: KafkaClient.patience, in: world)
+        auditor = RetryingClient("auditor", requestTimeout: KafkaClient.timeout, in: world)
         applications = (world.transactions?.applications ?? []).enumerated().map {
             TransactionalApplication($0.offset, $0.element, in: world)
         }

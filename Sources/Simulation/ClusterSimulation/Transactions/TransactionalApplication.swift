@@ -64,9 +64,9 @@ final class TransactionalApplication: @unchecked Sendable {
 
     func beginInitialization() { openInitializations += 1 }
 
-    func endInitialization(isAnswered: Bool) {
+    func endInitialization(isCompleted: Bool) {
         initializationsEnded += 1
-        if isAnswered { openInitializations -= 1 }
+        if isCompleted { openInitializations -= 1 }
     }
 
     func initialized(producerID: Int64) {

@@ -77,11 +77,11 @@ final class TransactionalProducer: @unchecked Sendable {
 
     private func initialize() async -> Bool {
         record(.initialize(.invoke, process: client.name, transactionalID: application.id))
-        let unanswered = main.unanswered
+        let lostResponses = main.lostResponses
         initializationsSeen = application.initializationsEnded + 1
         application.beginInitialization()
         let outcome = await requests.initialize(via: main)
-        application.endInitialization(isAnswered: main.unanswered == unanswered)
+        application.endInitialization(isCompleted: main.lostResponses == lostResponses)
         switch outcome {
         case .done(let response):
             record(.initialize(.ok, process: client.name, transactionalID: application.id))
@@ -97,7 +97,7 @@ final class TransactionalProducer: @unchecked Sendable {
             let isExpected =
                 requests.producer == nil
                 ? world.faults.contains(.upgrades) : Self.fencingErrors.contains(error)
-            if !isExpected { world.report(.wrongAnswer, "\(client.name) initializes: \(error)") }
+            if !isExpected { world.report(.wrongResponse, "\(client.name) initializes: \(error)") }
             return false
         case .unknown: return false
         }
@@ -110,7 +110,7 @@ final class TransactionalProducer: @unchecked Sendable {
         guard let consumed = await consume() else { return true }
         record(.begin(process: client.name))
         began = client.loop.clock.monotonicNanoseconds
-        let unanswered = main.unanswered
+        let lostResponses = main.lostResponses
         var ending: Ending = chance(oneIn: 3) ? (chance(oneIn: 2) ? .abort : .abandon) : .commit
         var isWritten = await write()
         if isWritten, !consumed.isEmpty { isWritten = await send(offsets: consumed) }
@@ -124,8 +124,8 @@ final class TransactionalProducer: @unchecked Sendable {
         if ending == .abandon { await beginLateWrite(consumed) }
         let isEnded = ending == .commit ? await commit() : await abort(isChecked: isWritten)
         if ending != .commit || chance(oneIn: 3) { input = nil }
-        let isAnswered = isWritten && ending != .abandon && main.unanswered == unanswered
-        return isEnded && (plan.version == .v2 || isAnswered)
+        let isCompleted = isWritten && ending != .abandon && main.lostResponses == lostResponses
+        return isEnded && (plan.version == .v2 || isCompleted)
     }
 
     /// The offsets of the input that the next transaction covers; `nil` if it cannot begin yet.
@@ -261,7 +261,7 @@ final class TransactionalProducer: @unchecked Sendable {
             if !hasCause || !Self.fencingErrors.contains(error) {
                 let producer = requests.producer?.description ?? "no producer"
                 world.report(
-                    .wrongAnswer,
+                    .wrongResponse,
                     "\(client.name) (\(producer)) gets \(error) for \(request)"
                 )
             }

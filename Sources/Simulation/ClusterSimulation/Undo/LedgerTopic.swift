@@ -41,7 +41,7 @@ final class LedgerTopic: @unchecked Sendable {
         hasOpenCommit = predecessor?.hasOpenCommit ?? false
         try await eventually(.notConverged, "is created") { () throws(Abandoned) in
             // A lost node that is not replaced can hold back new topics.
-            if world.isMended, world.nodes.contains(where: \.isWiped) { throw Abandoned() }
+            if world.isHealed, world.nodes.contains(where: \.isWiped) { throw Abandoned() }
             await requests.create(name, partitions: partitions, configs: configs)
             guard let topic = await requests.topics()?.first(where: { $0.name == name }),
                 topic.id != predecessor?.ledger.id
@@ -66,7 +66,7 @@ final class LedgerTopic: @unchecked Sendable {
             guard !world.isOver else { throw Abandoned() }
             guard let reason = try await step() else { return }
             let now = world.simulation.clock.now
-            if world.isMended { deadline = deadline ?? now + .seconds(Self.secondsPerStep) }
+            if world.isHealed { deadline = deadline ?? now + .seconds(Self.secondsPerStep) }
             if now > deadline ?? .max, !world.isOver {
                 world.report(rule, "it is not so that \(name) \(what): \(reason)")
                 throw Abandoned()

@@ -49,7 +49,7 @@ struct UndoCalls {
 
     func undo(_ act: ActSummary, as name: String?, acceptingMissing: Bool) async -> Outcome {
         await call { [world] node -> Outcome in
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 let service = node.undo
                 let plan = try await service.planUndo(of: act.subject, act: act.id, as: name)
                 _ = try await service.undo(
@@ -58,7 +58,7 @@ struct UndoCalls {
                     within: Self.wait
                 )
                 if !plan.missing.isEmpty, !acceptingMissing {
-                    world.report(.wrongAnswer, "act \(act.id) is undone although \(plan.missing)")
+                    world.report(.wrongResponse, "act \(act.id) is undone although \(plan.missing)")
                 }
                 return .begun(missing: plan.missing)
             } catch {
@@ -70,7 +70,7 @@ struct UndoCalls {
     /// Returns how far it has come, in words.
     func purge(act id: String) async -> String {
         await call { node -> String in
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 let plan = try await node.undo.planPurge(act: id)
                 return "\(try await node.undo.purge(plan, within: Self.wait))"
             } catch {
@@ -116,10 +116,10 @@ struct UndoCalls {
         guard let machine = world.nodes.filter(\.isUp).randomElement(using: &client.generator),
             let node = machine.node, let loop = machine.platform?.loops[0]
         else { return nil }
-        let (response, life) = (Response<Value>(), machine.incarnation)
+        let (response, incarnation) = (Response<Value>(), machine.incarnation)
         let deadline = world.simulation.clock.now + Self.timeout
         Task(executorPreference: loop) { response.value = await body(node) }
-        while response.value == nil, machine.incarnation == life,
+        while response.value == nil, machine.incarnation == incarnation,
             world.simulation.clock.now < deadline
         {
             await client.loop.sleep(nanoseconds: .milliseconds(10))

@@ -28,7 +28,7 @@ final class UndoRound: @unchecked Sendable {
     private enum Stage {
         case kept
         /// An undo has begun whose plan promised everything.
-        case promised
+        case guaranteed
         /// `erased` are the values that no file and no object may hold in the end.
         case purged(erased: Set<String>)
     }
@@ -80,7 +80,7 @@ final class UndoRound: @unchecked Sendable {
         await client.pause(upTo: .milliseconds(client.generator.chance(1, in: 2) ? 20 : 1_000))
         let purges = mayPurge && client.generator.chance(1, in: 5)
         actedAt = world.simulation.clock.now
-        world.tell("the operator makes the mistake \(mistake.rawValue) on \(topic.name)")
+        world.narrate("the operator makes the mistake \(mistake.rawValue) on \(topic.name)")
         try await act(awaitsEffect: purges || client.generator.chance(3, in: 4))
         CoverageMark.made(mistake).hit()
         await client.pause(upTo: .milliseconds(client.generator.chance(1, in: 3) ? 20 : 2_500))
@@ -92,7 +92,7 @@ final class UndoRound: @unchecked Sendable {
         guard let listed = try await undo(onAllReplicas: false) else {
             return CoverageMark.actWasFinal.hit()
         }
-        world.tell("\(topic.name) is whole again as \(listed.name)")
+        world.narrate("\(topic.name) is whole again as \(listed.name)")
         CoverageMark.undone(mistake).hit()
         if listed.name != topic.name { CoverageMark.undoneUnderOtherName.hit() }
         if configs.contains(where: { $0.name == "remote.storage.enable" }) {
@@ -103,7 +103,7 @@ final class UndoRound: @unchecked Sendable {
 
     /// Whether the act may have expired, or have yielded to a full disk.
     private var mayBeFinal: Bool {
-        if case .promised = stage { return false }
+        if case .guaranteed = stage { return false }
         // A node that is cut off asks for the yield later.
         if let full = world.diskFullUntil, actedAt < full + .seconds(15) { return true }
         guard let retention = world.shape.undoRetention else { return false }
@@ -137,16 +137,16 @@ final class UndoRound: @unchecked Sendable {
     }
 
     /// Notes that a request without success may be a second act.
-    private func note(_ isAnswered: Bool) -> Bool {
-        if !isAnswered { isOneAct = false }
-        return isAnswered
+    private func note(_ isCompleted: Bool) -> Bool {
+        if !isCompleted { isOneAct = false }
+        return isCompleted
     }
 
     private func deleteTopic(reusingName: Bool) async throws(Abandoned) {
         world.deletes(topic.name)
         var isDeleted = false
         var isSent = false
-        try await topic.eventually(.wrongAnswer, "is gone after its deletion") {
+        try await topic.eventually(.wrongResponse, "is gone after its deletion") {
             guard let all = await requests.topics() else { return "no node lists the topics" }
             if let kept = all.first(where: { $0.name.hasPrefix("~") }) {
                 return "clients see \(kept.name)"
@@ -175,7 +175,7 @@ final class UndoRound: @unchecked Sendable {
         CoverageMark.nameUsedAgain.hit()
         try await next.write(batches: 1)
         guard !next.hasOpenCommit else { return }
-        try await next.eventually(.wrongAnswer, "begins without positions") { listed in
+        try await next.eventually(.wrongResponse, "begins without positions") { listed in
             await next.difference(in: listed, positions: starts.map { _ in -1 })
         }
         try await next.commit()
@@ -207,7 +207,7 @@ final class UndoRound: @unchecked Sendable {
         isBySize: Bool = false
     ) async throws(Abandoned) {
         let growsFrom = world.simulation.clock.now + .seconds(30)
-        try await topic.eventually(.wrongAnswer, "shows its new start") { listed in
+        try await topic.eventually(.wrongResponse, "shows its new start") { listed in
             for partition in starts.indices {
                 starts[partition] = await requests.start(of: partition, of: listed) ?? -1
                 guard isBySize, starts[partition] == 0, world.simulation.clock.now >= growsFrom
@@ -234,17 +234,17 @@ final class UndoRound: @unchecked Sendable {
         let (group, isReset) = (topic.group, mistake == .resetOffsets)
         let wanted = topic.ledger.ends.map { isReset ? Int64(client.generator.below(Int($0))) : -1 }
         if topic.hasOpenCommit { isOneAct = false }
-        try await topic.eventually(.wrongAnswer, "shows the group's new positions") { listed in
+        try await topic.eventually(.wrongResponse, "shows the group's new positions") { listed in
             guard let reason = await topic.difference(in: listed, positions: wanted) else {
                 return nil
             }
-            let isAnswered =
+            let isCompleted =
                 switch mistake {
                 case .resetOffsets: await requests.commit(wanted, of: listed, for: group)
                 case .deleteOffsets: await requests.deleteOffsets(in: listed, of: group)
                 default: await requests.delete(group: group)
                 }
-            _ = note(isAnswered)
+            _ = note(isCompleted)
             return reason
         }
     }
@@ -284,7 +284,7 @@ final class UndoRound: @unchecked Sendable {
                 whole = listed
                 return nil
             }
-            if case .promised = stage { return reason }
+            if case .guaranteed = stage { return reason }
             if mistake.isOfGroup, let act = acts.first,
                 await topic.difference(in: listed, positions: topic.ledger.positions) != nil
             {
@@ -329,12 +329,12 @@ final class UndoRound: @unchecked Sendable {
             }
         }
         // Unless a fault explains what a plan calls missing, the ledger must hold all the same.
-        let accepts = acceptsMissing || (mayBeFinal && world.isMended)
+        let accepts = acceptsMissing || (mayBeFinal && world.isHealed)
         switch await calls.undo(act.summary, as: name, acceptingMissing: accepts) {
         case .failed(let reason): return "the undo of act \(id) fails: \(reason)"
         case .begun(let missing):
-            world.tell("act \(id) of \(topic.name) is undone, with \(missing) missing")
-            if missing.isEmpty, isOneAct { stage = .promised }
+            world.narrate("act \(id) of \(topic.name) is undone, with \(missing) missing")
+            if missing.isEmpty, isOneAct { stage = .guaranteed }
             return "act \(id) was still listed"
         }
     }
@@ -343,7 +343,7 @@ final class UndoRound: @unchecked Sendable {
 
     private func purge() async throws(Abandoned) {
         var isListed = false
-        try await topic.eventually(.wrongAnswer, "has its act purged") {
+        try await topic.eventually(.wrongResponse, "has its act purged") {
             guard let acts = await acts() else { return "its acts are not listed" }
             isListed = isListed || !acts.isEmpty
             guard let act = acts.last(where: { $0.summary.state == .kept }) else {
@@ -351,7 +351,7 @@ final class UndoRound: @unchecked Sendable {
             }
             return "act \(act.summary.id) is kept: \(await calls.purge(act: act.summary.id))"
         }
-        world.tell("the act of \(topic.name) is purged")
+        world.narrate("the act of \(topic.name) is purged")
         CoverageMark.actPurged.hit()
         // An act that was final already has had no purge.
         let erased = mistake == .deleteTopic ? topic.ledger.ends : starts

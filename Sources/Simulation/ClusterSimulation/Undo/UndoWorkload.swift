@@ -79,7 +79,7 @@ final class UndoWorkload: @unchecked Sendable {
         }
         // A purge expires recovery points, and the one that is restored must stay.
         let mayPurge = world.shape.objectStorage?.restore?.leavesOldClusterRunning != true
-        for count in 0..<Self.maxRounds where count == 0 || !world.isMended {
+        for count in 0..<Self.maxRounds where count == 0 || !world.isHealed {
             let choices = Self.mistakes[client.generator.below(Self.mistakes.count)]
             let round = try await UndoRound(
                 choices[client.generator.below(choices.count)],
@@ -91,7 +91,7 @@ final class UndoWorkload: @unchecked Sendable {
             rounds.append(round)
             let rest = Int64.seconds(world.faultSeconds) / Int64(Self.maxRounds)
             let next = world.simulation.clock.now + Int64(client.generator.below(Int(rest)))
-            while !world.isMended, !world.isOver, world.simulation.clock.now < next {
+            while !world.isHealed, !world.isOver, world.simulation.clock.now < next {
                 await client.rest(upTo: .milliseconds(500))
             }
         }

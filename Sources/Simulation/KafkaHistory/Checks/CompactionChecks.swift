@@ -31,7 +31,9 @@ struct CompactionChecks {
         self.replicas = replicas
         produced = ledger.topics
         for event in events {
-            if case .compacted(let topic, let promised) = event.what { delays[topic] = promised }
+            if case .compacted(let topic, let guaranteed) = event.what {
+                delays[topic] = guaranteed
+            }
         }
         var evidence: [TopicPartition: CompactedLog.Evidence] = [:]
         for event in events {
@@ -49,7 +51,7 @@ struct CompactionChecks {
             guard produce.outcome != .fail, outcome != .aborted else { continue }
             let offset =
                 outcome == .committed
-                ? ledger.promisedOffset(of: produce, hasFaults: hasFaults) : nil
+                ? ledger.acknowledgedOffset(of: produce, hasFaults: hasFaults) : nil
             // Without an acknowledgement, the partition that the producer chose may be unknown.
             let places =
                 produce.place.map { [$0] } ?? evidence.keys.filter { $0.topic == produce.topic }

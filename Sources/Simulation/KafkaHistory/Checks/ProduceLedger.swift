@@ -51,7 +51,7 @@ struct ProduceLedger {
     subscript(label: String) -> Produce? { byLabel[label].map { produces[$0] } }
 
     /// The offset at which a record must be, if its acknowledgement promised one.
-    func promisedOffset(of produce: Produce, hasFaults: Bool) -> Int64? {
+    func acknowledgedOffset(of produce: Produce, hasFaults: Bool) -> Int64? {
         let acks = producer(produce.process).acks
         guard produce.outcome == .ok, acks == .all || (acks == .leader && !hasFaults),
             let offset = produce.offset, offset >= 0

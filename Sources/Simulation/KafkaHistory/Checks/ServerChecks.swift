@@ -17,7 +17,8 @@ enum ServerChecks {
         var newest: [View: Int64] = [:]
         for event in events {
             guard
-                case .watermark(let who, let node, let life, let place, let low, let high) = event
+                case .watermark(let who, let node, let lifetime, let place, let low, let high) =
+                    event
                     .what
             else { continue }
             for (value, isHigh) in [(low, false), (high, true)] {
@@ -25,7 +26,7 @@ enum ServerChecks {
                 let view = View(
                     process: who,
                     node: node,
-                    incarnation: life,
+                    incarnation: lifetime,
                     place: place,
                     isHigh: isHigh
                 )

@@ -145,12 +145,12 @@ extension HistoryEvent {
 
     private static func serving(_ what: What) -> (String, Members) {
         switch what {
-        case .watermark(let process, let node, let life, let place, let low, let high):
+        case .watermark(let process, let node, let incarnation, let place, let low, let high):
             return (
                 "watermark",
                 [
                     ("process", .string(process)), ("node", .integer(node)),
-                    ("incarnation", .integer(life)),
+                    ("incarnation", .integer(incarnation)),
                 ] + members(place) + [("low", .optional(low)), ("high", .optional(high))]
             )
         case .leader(let node, let place, let epoch):

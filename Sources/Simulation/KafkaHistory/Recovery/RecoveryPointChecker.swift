@@ -75,7 +75,7 @@ package struct RecoveryPointChecker {
         acknowledged = acknowledged.mapValues { $0.sorted { $0.offset < $1.offset } }
         for produce in produces.produces where produce.value == nil {
             guard let place = produce.place,
-                produces.promisedOffset(of: produce, hasFaults: true) == nil
+                produces.acknowledgedOffset(of: produce, hasFaults: true) == nil
             else { continue }
             unlocatedTombstones[place, default: []].insert(produce.key)
         }
@@ -83,7 +83,7 @@ package struct RecoveryPointChecker {
 
     private mutating func takeAcknowledgement(_ process: String, _ id: Int, at now: Int) {
         guard let produce = produces.produce(process, id), let place = produce.place,
-            let offset = produces.promisedOffset(of: produce, hasFaults: true)
+            let offset = produces.acknowledgedOffset(of: produce, hasFaults: true)
         else { return }
         let transaction = transactions.transaction(of: produce)
         acknowledged[place, default: []].append(
@@ -198,8 +198,8 @@ package struct RecoveryPointChecker {
         {
             return false
         }
-        let isPromised = transaction.commitAcknowledgedAt ?? .max < point.requestedAt
-        return evidence[index].ofCommit != nil || isPromised ? true : nil
+        let isGuaranteed = transaction.commitAcknowledgedAt ?? .max < point.requestedAt
+        return evidence[index].ofCommit != nil || isGuaranteed ? true : nil
     }
 
     private func checkTransactions(_ point: SavedState, _ evidence: [Evidence], _ violate: Violate)
@@ -275,7 +275,7 @@ package struct RecoveryPointChecker {
                 let end = point.offsets(of: saved.place)?.upperBound, saved.offset > end
             else { continue }
             violate(
-                .wrongAnswer,
+                .wrongResponse,
                 "group \(saved.group) is at \(saved.offset) of \(saved.place), which ends at \(end)"
             )
         }

@@ -279,8 +279,8 @@ package struct ShareChecker {
         guard owesLetters, let own, let end = history.settledEnds[place] else { return }
         let known = Dictionary(uniqueKeysWithValues: records.map { ($0.offset, $0) })
         let since = max(own.arrivedAt, history.jobsDroppedAt[place] ?? .min)
-        let promised = sources.promised(in: place, after: since)
-        for (offset, produce) in promised.sorted(by: { $0.key < $1.key })
+        let guaranteed = sources.acknowledged(in: place, after: since)
+        for (offset, produce) in guaranteed.sorted(by: { $0.key < $1.key })
         where offset < end && known[offset]?.isRetained != true {
             let attempts = known[offset]?.attempts ?? []
             if letters[offset] == nil, known[offset]?.mayBeAccepted != true {

@@ -111,10 +111,11 @@ package struct ShareSources {
     func sent(to place: TopicPartition) -> [Record] { queued[place].map { Array($0.values) } ?? [] }
 
     /// By offset, the history's committed records that were sent after `time` and not deleted.
-    func promised(in place: TopicPartition, after time: Int64) -> [Int64: ProduceLedger.Produce] {
+    func acknowledged(in place: TopicPartition, after time: Int64) -> [Int64: ProduceLedger.Produce]
+    {
         var found: [Int64: ProduceLedger.Produce] = [:]
         for produce in produces.produces where produce.sentAt > time && produce.place == place {
-            guard let offset = produces.promisedOffset(of: produce, hasFaults: true),
+            guard let offset = produces.acknowledgedOffset(of: produce, hasFaults: true),
                 offset >= removal.deletedBefore[place] ?? 0, !losses.covers(offset, of: place),
                 outcomes.ledger.transaction(of: produce).map({ outcomes[$0] == .committed }) ?? true
             else { continue }

@@ -23,7 +23,7 @@ struct CommittedReadChecks {
         self.topics = topics
         for produce in produces.produces where topics.contains(produce.topic) {
             guard outcomes.outcome(of: produce) == .committed, let place = produce.place,
-                let offset = produces.promisedOffset(of: produce, hasFaults: hasFaults)
+                let offset = produces.acknowledgedOffset(of: produce, hasFaults: hasFaults)
             else { continue }
             var (name, rule) = (produce.name, HistoryViolation.Rule.pollOutOfOrder)
             if let index = outcomes.ledger.transaction(of: produce) {

@@ -13,7 +13,7 @@ struct Conditions {
     var syncTime: Int
     var applyTime: Int
     /// From one piece of trouble, and one client, to the next.
-    var troubleInterval: Int
+    var faultInterval: Int
     var clientInterval: Int
     /// A crash loses whole writes only.
     var hasAtomicWrites: Bool
@@ -29,7 +29,7 @@ struct Conditions {
         latency = random.pick([15, 40, 120])
         syncTime = random.pick([10, 40, 150])
         applyTime = random.pick([2, 20, 100])
-        troubleInterval = random.pick([60, 150, 400])
+        faultInterval = random.pick([60, 150, 400])
         clientInterval = random.pick([15, 40, 100])
         hasAtomicWrites = !faults.contains(.tornWrites)
         if faults.contains(.loss) { loss = random.pick([10, 50, 200]) }

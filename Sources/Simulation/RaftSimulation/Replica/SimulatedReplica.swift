@@ -13,7 +13,7 @@ final class SimulatedReplica {
     var node: RaftNode
     private(set) var isUp = false
     /// How often it has been started; what was under way in an earlier life is void.
-    var life = 0
+    var incarnation = 0
     /// Its disk is gone for good, and it with it.
     var isLost = false
     /// Nothing happens in its process until then.
@@ -68,7 +68,7 @@ final class SimulatedReplica {
         machine = disk.durable.snapshot.map(HistoryMachine.init) ?? HistoryMachine()
         applies.removeAll()
         isApplying = false
-        life += 1
+        incarnation += 1
         node = try RaftNode(
             configuration: configuration,
             log: disk,
@@ -83,7 +83,7 @@ final class SimulatedReplica {
     /// Goes down as when the power fails.
     func crash(keeping count: Int, torn entries: Int?) {
         isUp = false
-        life += 1
+        incarnation += 1
         applies.removeAll()
         isApplying = false
         pausedUntil = 0

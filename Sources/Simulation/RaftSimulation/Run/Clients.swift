@@ -13,7 +13,7 @@ struct Clients {
     private(set) var proposals: [Proposal] = []
     private var reads: [(committed: LogIndex, isPending: Bool)] = []
     private(set) var acknowledged = 0
-    private(set) var answeredReads = 0
+    private(set) var completedReads = 0
 
     /// New content, with some bytes more behind it.
     mutating func newContent(padding: Int) -> (content: Int, payload: RaftPayload) {
@@ -61,13 +61,13 @@ struct Clients {
     }
 
     /// The answer to a read; what was committed when it began, or nil if it was answered before.
-    mutating func answered(_ context: UInt64) -> LogIndex? {
+    mutating func completeRead(_ context: UInt64) -> LogIndex? {
         let place = Int(truncatingIfNeeded: context) - 1
         guard reads.indices.contains(place), reads[place].isPending else { return nil }
         reads[place].isPending = false
-        answeredReads += 1
+        completedReads += 1
         return reads[place].committed
     }
 
-    func isAnswered(_ context: UInt64) -> Bool { !reads[Int(context) - 1].isPending }
+    func isCompleted(_ context: UInt64) -> Bool { !reads[Int(context) - 1].isPending }
 }

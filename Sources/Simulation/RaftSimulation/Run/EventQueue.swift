@@ -3,18 +3,18 @@ enum Action {
     /// A message arrives; it waits in this slot.
     case deliver(slot: Int)
     /// The sync that a replica's disk began is done.
-    case synced(place: Int, life: Int)
-    case apply(place: Int, life: Int)
-    case tick(place: Int, life: Int)
+    case synced(place: Int, incarnation: Int)
+    case apply(place: Int, incarnation: Int)
+    case tick(place: Int, incarnation: Int)
     /// The log of a replica, which could not be read at once, can be.
-    case readable(place: Int, life: Int)
+    case readable(place: Int, incarnation: Int)
     case restart(place: Int)
     /// A full disk has space again, a slow one is fast again.
     case diskRecovered(place: Int)
     /// A client proposes or reads.
     case client
     /// Something goes wrong, or is put right.
-    case trouble
+    case fault
 }
 
 /// Actions in the order of their times; those of the same time in the order they came.

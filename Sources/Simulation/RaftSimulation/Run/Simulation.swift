@@ -28,11 +28,11 @@ package final class Simulation {
     let usesLeases: Bool
     var isHealed = false
     /// Told what happens, in words, if somebody listens.
-    var tell: ((String) -> Void)?
+    var narrate: ((String) -> Void)?
 
-    package init(_ plan: SimulationPlan, tell: ((String) -> Void)? = nil) {
+    package init(_ plan: SimulationPlan, narrate: ((String) -> Void)? = nil) {
         self.plan = plan
-        self.tell = tell
+        self.narrate = narrate
         var random = RandomSource(seed: plan.seed)
         let voters = plan.replicas ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 6, 7])
         // Half of the kinds in most runs: trouble of all kinds at once hides as much as it shows.
@@ -97,13 +97,13 @@ package final class Simulation {
         PlantedBug.plant(plan.plant)
         for replica in replicas { start(replica) }
         queue.add(.client, at: conditions.clientInterval)
-        queue.add(.trouble, at: conditions.troubleInterval)
+        queue.add(.fault, at: conditions.faultInterval)
         while outcome.events < plan.events && checker.violations.isEmpty { playEvent() }
         if checker.violations.isEmpty { heal() }
         outcome.violations = checker.violations
         outcome.commits = LogIndex(1).distance(to: checker.highestCommit)
         outcome.acknowledged = clients.acknowledged
-        outcome.reads = clients.answeredReads
+        outcome.reads = clients.completedReads
         outcome.elections = checker.elections
         outcome.membershipChanges = checker.changes
         foldEnd()
@@ -123,28 +123,31 @@ package final class Simulation {
     private func perform(_ action: Action) {
         switch action {
         case .deliver(let slot): deliver(slot)
-        case .synced(let place, let life): whenAwake(place, life, action) { self.finishSync($0) }
-        case .apply(let place, let life): whenAwake(place, life, action) { self.apply($0) }
-        case .tick(let place, let life): whenAwake(place, life, action) { self.tick($0) }
-        case .readable(let place, let life):
-            whenAwake(place, life, action) { self.with($0) { $0.onLogReadable() } }
+        case .synced(let place, let incarnation):
+            whenRunning(place, incarnation, action) { self.finishSync($0) }
+        case .apply(let place, let incarnation):
+            whenRunning(place, incarnation, action) { self.apply($0) }
+        case .tick(let place, let incarnation):
+            whenRunning(place, incarnation, action) { self.tick($0) }
+        case .readable(let place, let incarnation):
+            whenRunning(place, incarnation, action) { self.with($0) { $0.onLogReadable() } }
         case .restart(let place): restart(replicas[place])
         case .diskRecovered(let place): recoverDisk(replicas[place])
         case .client: playClient()
-        case .trouble:
-            if !isHealed { makeTrouble() }
+        case .fault:
+            if !isHealed { injectFault() }
         }
     }
 
     /// Does it now, or later if the process stands still, or never if it has ended since.
-    private func whenAwake(
+    private func whenRunning(
         _ place: Int,
-        _ life: Int,
+        _ incarnation: Int,
         _ action: Action,
         _ body: (SimulatedReplica) -> Void
     ) {
         let replica = replicas[place]
-        guard replica.life == life, replica.isUp else { return }
+        guard replica.incarnation == incarnation, replica.isUp else { return }
         if replica.pausedUntil > time {
             queue.add(action, at: replica.pausedUntil)
         } else {
@@ -153,7 +156,10 @@ package final class Simulation {
     }
 
     private func tick(_ replica: SimulatedReplica) {
-        queue.add(.tick(place: replica.place, life: replica.life), at: time + replica.tickPeriod)
+        queue.add(
+            .tick(place: replica.place, incarnation: replica.incarnation),
+            at: time + replica.tickPeriod
+        )
         with(replica) { $0.tick() }
         checkMemory(of: replica)
     }

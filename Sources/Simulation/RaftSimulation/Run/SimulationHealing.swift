@@ -8,7 +8,7 @@ extension Simulation {
     /// slowest network and disk about 270 units of time on average, where the shortest timeout has
     /// 400. Elections are won after a few draws of timeouts; a hundred of them lost in a row are no
     /// bad luck, but candidates that keep each other from winning.
-    private var patience: Int {
+    private var recoveryTimeouts: Int {
         120 + (replicas.map { Int($0.disk.written.lastIndex.rawValue) }.max() ?? 0)
     }
 
@@ -16,7 +16,7 @@ extension Simulation {
     private static let eventLimit = 1_000_000
 
     func heal() {
-        tell?("\(time) everything is mended")
+        narrate?("\(time) everything is mended")
         // But a process that stands still: it goes on by itself, and its clock with it.
         isHealed = true
         outcome.wasHealed = isHealable { self.isSound($0) }
@@ -34,8 +34,8 @@ extension Simulation {
         guard checker.violations.isEmpty, outcome.wasHealed else { return }
         let timeout = electionTicks * Conditions.tick
         let start = time
-        let patience = patience
-        for round in 1...(patience * 4) {
+        let timeLimit = recoveryTimeouts
+        for round in 1...(timeLimit * 4) {
             play(until: start + round * timeout / 4)
             guard checker.violations.isEmpty else { return }
             if isWhole {
@@ -47,7 +47,7 @@ extension Simulation {
         }
         checker.violate(
             .progressAfterHealing,
-            "not whole after \(patience) election timeouts: "
+            "not whole after \(timeLimit) election timeouts: "
                 + replicas.map(describe).joined(separator: "; ")
         )
     }
@@ -133,7 +133,7 @@ extension Simulation {
             }
             while time < end && checker.violations.isEmpty {
                 if contents.contains(where: clients.isAcknowledged),
-                    contexts.contains(where: clients.isAnswered)
+                    contexts.contains(where: clients.isCompleted)
                 {
                     return
                 }

@@ -41,7 +41,7 @@ extension Simulation {
 
     /// Transports often know that a message was lost, and then say so.
     private func lose(_ message: Message, from: Int) {
-        tell?("\(time) lost: \(words(message))")
+        narrate?("\(time) lost: \(words(message))")
         guard random.oneIn(4), replicas[from].isUp, checker.violations.isEmpty else { return }
         lossReports.append((from, message))
     }
@@ -70,7 +70,7 @@ extension Simulation {
         inFlight[slot] = nil
         freeSlots.append(slot)
         guard replica.isUp, !blocked[link(from, to)] else { return }
-        tell?("\(time) \(words(message))")
+        narrate?("\(time) \(words(message))")
         let couldLack = replica.node.isAbstaining
         with(replica) { node in
             do throws(RaftStepError) {

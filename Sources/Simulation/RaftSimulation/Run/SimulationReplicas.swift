@@ -25,7 +25,7 @@ extension Simulation {
         note(replica)
         if disk.owesReadable {
             disk.owesReadable = false
-            let action = Action.readable(place: replica.place, life: replica.life)
+            let action = Action.readable(place: replica.place, incarnation: replica.incarnation)
             queue.add(action, at: time + random.number(in: 1...50))
         }
         if disk.hasMetDamage {
@@ -78,7 +78,7 @@ extension Simulation {
         }
         if !appliesLater { apply(ready.committedEntries, by: replica) }
         for state in ready.readStates {
-            guard let committed = clients.answered(state.context) else { continue }
+            guard let committed = clients.completeRead(state.context) else { continue }
             checker.checkRead(index: state.index, committed: committed, by: replica.id)
         }
         for message in ready.messages { send(message) }
@@ -99,7 +99,10 @@ extension Simulation {
         else { return }
         disk.beginSync()
         let duration = random.number(in: 1...(conditions.syncTime * disk.slowness))
-        queue.add(.synced(place: replica.place, life: replica.life), at: time + duration)
+        queue.add(
+            .synced(place: replica.place, incarnation: replica.incarnation),
+            at: time + duration
+        )
     }
 
     func finishSync(_ replica: SimulatedReplica) {
@@ -108,7 +111,7 @@ extension Simulation {
         let news: [DiskWrite]
         if disk.failsNextSync {
             disk.failsNextSync = false
-            tell?("\(time) sync of \(replica.id) fails")
+            narrate?("\(time) sync of \(replica.id) fails")
             guard plan.plant == .syncRetried else {
                 // Poisoned: nothing of it is acknowledged, and the process ends.
                 crashAnywhere(replica, downFor: random.number(in: 50...1_000))
@@ -151,7 +154,7 @@ extension Simulation {
         var write = DiskWrite()
         write.compaction = (machine.snapshot, machine.index - count)
         replica.disk.write(write)
-        tell?("\(time) \(replica.id) compacts through \(machine.index - count)")
+        narrate?("\(time) \(replica.id) compacts through \(machine.index - count)")
         with(replica) { _ in }
     }
 
@@ -173,7 +176,10 @@ extension Simulation {
         guard !replica.isApplying, !replica.applies.isEmpty else { return }
         replica.isApplying = true
         let duration = random.number(in: 1...conditions.applyTime)
-        queue.add(.apply(place: replica.place, life: replica.life), at: time + duration)
+        queue.add(
+            .apply(place: replica.place, incarnation: replica.incarnation),
+            at: time + duration
+        )
     }
 
     func apply(_ replica: SimulatedReplica) {
@@ -214,8 +220,8 @@ extension Simulation {
         }
         checker.restarted(replica)
         let first = time + random.number(in: 1...replica.tickPeriod)
-        queue.add(.tick(place: replica.place, life: replica.life), at: first)
-        tell?("\(time) \(replica.id) starts: \(describe(replica))")
+        queue.add(.tick(place: replica.place, incarnation: replica.incarnation), at: first)
+        narrate?("\(time) \(replica.id) starts: \(describe(replica))")
         with(replica) { _ in }
     }
 
@@ -237,7 +243,7 @@ extension Simulation {
         let torn = conditions.hasAtomicWrites ? nil : random.below(5)
         replica.crash(keeping: count, torn: torn)
         outcome.crashes += 1
-        tell?("\(time) \(replica.id) goes down for \(duration)")
+        narrate?("\(time) \(replica.id) goes down for \(duration)")
         queue.add(.restart(place: replica.place), at: time + duration)
     }
 

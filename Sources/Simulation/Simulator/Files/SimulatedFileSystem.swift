@@ -192,18 +192,18 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         bytes: Int = 0,
         process: Int? = nil
     ) throws(FileError) -> Bool {
-        try checkLife(operation, path, process)
+        try checkIncarnation(operation, path, process)
         charge(operation, bytes)
         if let reason = failure?(operation, path) { throw error(reason, operation, path) }
         // Who was asked for a fault may have ended the process instead.
-        try checkLife(operation, path, process)
+        try checkIncarnation(operation, path, process)
         guard operation != .read else { return false }
         if changesUntilPowerCut != .max { changesUntilPowerCut -= 1 }
         if changesUntilKill != .max { changesUntilKill -= 1 }
         return changesUntilPowerCut <= 0
     }
 
-    private func checkLife(
+    private func checkIncarnation(
         _ operation: Operation,
         _ path: String,
         _ process: Int?
@@ -245,7 +245,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         simulation.spend(base + Int64(bytes))
     }
 
-    fileprivate func checkRoom(
+    fileprivate func checkFreeSpace(
         _ extra: Int,
         _ operation: Operation,
         _ path: String
@@ -493,7 +493,7 @@ private final class SimulatedFile: File, @unchecked Sendable {
     override func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
         let isCut = try system.begin(.write, path, bytes: bytes.count, process: process)
         if isDirect { try system.checkAlignment(bytes, offset, .write, path) }
-        try system.checkRoom(offset + bytes.count - image.count, .write, path)
+        try system.checkFreeSpace(offset + bytes.count - image.count, .write, path)
         system.note(1, offset, bytes)
         image.write(bytes, at: offset)
         system.writtenBytes += bytes.count
@@ -516,14 +516,14 @@ private final class SimulatedFile: File, @unchecked Sendable {
 
     override func truncate(to size: Int) throws(FileError) {
         let isCut = try system.begin(.truncate, path, process: process)
-        try system.checkRoom(size - image.count, .truncate, path)
+        try system.checkFreeSpace(size - image.count, .truncate, path)
         image.resize(to: size)
         try system.end(isCut, .truncate, path)
     }
 
     override func allocate(_ length: Int, at offset: Int) throws(FileError) {
         let isCut = try system.begin(.allocate, path, process: process)
-        try system.checkRoom(offset + length - image.count, .allocate, path)
+        try system.checkFreeSpace(offset + length - image.count, .allocate, path)
         if offset + length > image.count { image.resize(to: offset + length) }
         try system.end(isCut, .allocate, path)
     }

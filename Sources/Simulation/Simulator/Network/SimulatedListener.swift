@@ -3,7 +3,7 @@ import Platform
 /// A listener of a simulated machine.
 final class SimulatedListener: Listener, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    let life: MachineLife
+    let incarnation: MachineIncarnation
     private let bound: SocketAddress
     private let loop: SimulatedEventLoop
     private let onClose: () -> Void
@@ -14,12 +14,12 @@ final class SimulatedListener: Listener, @unchecked Sendable {
 
     init(
         _ address: SocketAddress,
-        life: MachineLife,
+        incarnation: MachineIncarnation,
         loop: SimulatedEventLoop,
         onClose: @escaping () -> Void
     ) {
         bound = address
-        self.life = life
+        self.incarnation = incarnation
         self.loop = loop
         self.onClose = onClose
         super.init()

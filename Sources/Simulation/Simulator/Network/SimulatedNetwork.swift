@@ -3,7 +3,7 @@ import Platform
 /// The network between simulated machines: connections in memory with latency, bytes that arrive in
 /// pieces, and faults.
 package final class SimulatedNetwork {
-    private struct Door: Hashable {
+    private struct Binding: Hashable {
         let host: String
         let port: UInt16
     }
@@ -28,7 +28,7 @@ package final class SimulatedNetwork {
     package var jitter = Int64.microseconds(200)
     /// The largest piece that arrives at once.
     package var maxPieceBytes = 32 << 10
-    private var listeners: [Door: SimulatedListener] = [:]
+    private var listeners: [Binding: SimulatedListener] = [:]
     private var cut: Set<Link> = []
     /// What each piece takes longer on a clogged way.
     private var clogs: [Link: Int64] = [:]
@@ -136,7 +136,7 @@ package final class SimulatedNetwork {
     /// Breaks every connection between the two hosts.
     package func reset(_ a: String, _ b: String) {
         breakConnections {
-            let (client, server) = ($0.client.life.host, $0.server.life.host)
+            let (client, server) = ($0.client.incarnation.host, $0.server.incarnation.host)
             return (client == a && server == b) || (client == b && server == a)
         }
     }
@@ -144,7 +144,7 @@ package final class SimulatedNetwork {
     /// Breaks one of the connections between the two hosts, which `choose` draws from their number.
     package func resetOne(_ a: String, _ b: String, choose: (Int) -> Int) {
         let between = connections.filter {
-            let (client, server) = ($0.client.life.host, $0.server.life.host)
+            let (client, server) = ($0.client.incarnation.host, $0.server.incarnation.host)
             return (client == a && server == b) || (client == b && server == a)
         }
         guard !between.isEmpty else { return }
@@ -154,12 +154,14 @@ package final class SimulatedNetwork {
 
     /// A process has ended: what it had sent is still delivered, as the kernel does, and then the end
     /// of its connections.
-    func hostEnded(_ life: MachineLife) {
-        for (door, listener) in listeners where listener.life === life { listeners[door] = nil }
+    func hostEnded(_ incarnation: MachineIncarnation) {
+        for (binding, listener) in listeners where listener.incarnation === incarnation {
+            listeners[binding] = nil
+        }
         for connection in connections {
             let ends = [connection.client, connection.server]
-            guard ends.contains(where: { $0.life === life }) else { continue }
-            for end in ends where end.life !== life { end.sendEnd() }
+            guard ends.contains(where: { $0.incarnation === incarnation }) else { continue }
+            for end in ends where end.incarnation !== incarnation { end.sendEnd() }
         }
         connections.removeAll { $0.client.isOver && $0.server.isOver }
     }
@@ -185,20 +187,21 @@ package final class SimulatedNetwork {
 
     func bind(
         _ address: SocketAddress,
-        on life: MachineLife,
+        on incarnation: MachineIncarnation,
         loop: SimulatedEventLoop
     ) throws(NetworkError) -> Listener {
-        guard life.isOn else { throw .closed }
+        guard incarnation.isOn else { throw .closed }
         var bound = address
         if bound.port == 0 { bound.port = drawPort() }
-        let door = Door(host: life.host, port: bound.port)
-        guard listeners[door] == nil else {
+        let binding = Binding(host: incarnation.host, port: bound.port)
+        guard listeners[binding] == nil else {
             throw .cannotListen(address: "\(address)", reason: "address already in use")
         }
-        let listener = SimulatedListener(bound, life: life, loop: loop) { [weak self] in
-            self?.listeners[door] = nil
+        let listener = SimulatedListener(bound, incarnation: incarnation, loop: loop) {
+            [weak self] in
+            self?.listeners[binding] = nil
         }
-        listeners[door] = listener
+        listeners[binding] = listener
         return listener
     }
 
@@ -210,27 +213,27 @@ package final class SimulatedNetwork {
     /// Connects to the host that the address names.
     func connect(
         to address: SocketAddress,
-        from life: MachineLife,
+        from incarnation: MachineIncarnation,
         loop: SimulatedEventLoop
     ) async throws(NetworkError) -> Socket {
-        if isCut(life.host, address.host) {
+        if isCut(incarnation.host, address.host) {
             await loop.sleep(nanoseconds: Self.connectTimeout)
             throw .refused(address: "\(address)", reason: "timed out")
         }
-        await loop.sleep(nanoseconds: drawLatency(from: life.host, to: address.host))
-        guard let listener = listeners[Door(host: address.host, port: address.port)],
+        await loop.sleep(nanoseconds: drawLatency(from: incarnation.host, to: address.host))
+        guard let listener = listeners[Binding(host: address.host, port: address.port)],
             listener.isListening
         else {
             throw .refused(address: "\(address)", reason: "connection refused")
         }
-        let own = SocketAddress(host: life.host, port: drawPort())
-        let client = ConnectionEnd(self, life: life, peer: address)
-        let server = ConnectionEnd(self, life: listener.life, peer: own)
+        let own = SocketAddress(host: incarnation.host, port: drawPort())
+        let client = ConnectionEnd(self, incarnation: incarnation, peer: address)
+        let server = ConnectionEnd(self, incarnation: listener.incarnation, peer: own)
         client.other = server
         server.other = client
         connections.append(Connection(client: client, server: server))
         listener.offer(server)
-        await loop.sleep(nanoseconds: drawLatency(from: address.host, to: life.host))
+        await loop.sleep(nanoseconds: drawLatency(from: address.host, to: incarnation.host))
         return SimulatedSocket(client, on: loop)
     }
 }

@@ -9,11 +9,11 @@ final class ConnectionEnd {
         case end
     }
 
-    let life: MachineLife
+    let incarnation: MachineIncarnation
     let peer: SocketAddress
     private let network: SimulatedNetwork
     weak var other: ConnectionEnd? {
-        didSet { if let other { source = other.life.host } }
+        didSet { if let other { source = other.incarnation.host } }
     }
     /// Where what arrives here comes from.
     private var source = ""
@@ -30,15 +30,15 @@ final class ConnectionEnd {
     private var reader: UnsafeContinuation<Void, Never>?
     private var writer: UnsafeContinuation<Void, Never>?
 
-    init(_ network: SimulatedNetwork, life: MachineLife, peer: SocketAddress) {
+    init(_ network: SimulatedNetwork, incarnation: MachineIncarnation, peer: SocketAddress) {
         self.network = network
-        self.life = life
+        self.incarnation = incarnation
         self.peer = peer
     }
 
-    var isOver: Bool { isClosed || hasFailed || !life.isOn }
+    var isOver: Bool { isClosed || hasFailed || !incarnation.isOn }
     var isReadable: Bool { firstUnread < arrived.count || hasEnded || isOver }
-    var hasRoom: Bool { pending < SimulatedNetwork.windowBytes || isOver }
+    var hasCapacity: Bool { pending < SimulatedNetwork.windowBytes || isOver }
 
     // MARK: On the way
 
@@ -60,10 +60,14 @@ final class ConnectionEnd {
 
     private func schedule(_ piece: Piece) {
         let simulation = network.simulation
-        let latency = network.drawLatency(from: source, to: life.host)
+        let latency = network.drawLatency(from: source, to: incarnation.host)
         lastArrival = max(lastArrival, simulation.clock.now + latency)
         if case .bytes(let bytes) = piece {
-            lastArrival += network.transmissionTime(of: bytes.count, from: source, to: life.host)
+            lastArrival += network.transmissionTime(
+                of: bytes.count,
+                from: source,
+                to: incarnation.host
+            )
         }
         flight.append((lastArrival, piece))
         simulation.after(lastArrival - simulation.clock.now) { [weak self] in self?.deliver() }
@@ -71,7 +75,7 @@ final class ConnectionEnd {
 
     /// Takes in what is due, unless the network is cut.
     func deliver() {
-        guard !network.isCut(from: source, to: life.host) else { return }
+        guard !network.isCut(from: source, to: incarnation.host) else { return }
         let now = network.simulation.clock.now
         var count = 0
         while count < flight.count, flight[count].time <= now {
@@ -104,7 +108,7 @@ final class ConnectionEnd {
             arrived.removeAll(keepingCapacity: true)
             firstUnread = 0
         }
-        if hasRoom { other?.wakeWriter() }
+        if hasCapacity { other?.wakeWriter() }
         return count
     }
 
@@ -138,20 +142,20 @@ final class ConnectionEnd {
     }
 
     func waitToWrite() async {
-        await suspend(unless: other?.hasRoom != false || isOver) {
+        await suspend(unless: other?.hasCapacity != false || isOver) {
             precondition(writer == nil, "two writers of one socket")
             writer = $0
         }
     }
 
     private func wakeReader() {
-        guard let reader, life.isOn else { return }
+        guard let reader, incarnation.isOn else { return }
         self.reader = nil
         reader.resume()
     }
 
     func wakeWriter() {
-        guard let writer, life.isOn else { return }
+        guard let writer, incarnation.isOn else { return }
         self.writer = nil
         writer.resume()
     }
@@ -231,7 +235,7 @@ final class SimulatedSocket: Socket, @unchecked Sendable {
 
     private func write(_ slice: ByteSlice) async throws(NetworkError) {
         guard let other = end.other, !end.isOver, !isDetached else { throw .closed }
-        while !other.hasRoom {
+        while !other.hasCapacity {
             await end.waitToWrite()
             if end.isOver { throw .closed }
         }
@@ -241,7 +245,7 @@ final class SimulatedSocket: Socket, @unchecked Sendable {
 
     override func writeNow(_ bytes: ByteSlice) -> Int {
         precondition(loop.isCurrent, "a write outside the socket's loop")
-        guard let other = end.other, !end.isOver, !isDetached, other.hasRoom else { return 0 }
+        guard let other = end.other, !end.isOver, !isDetached, other.hasCapacity else { return 0 }
         bytes.withUnsafeBytes { other.send($0) }
         return bytes.count
     }

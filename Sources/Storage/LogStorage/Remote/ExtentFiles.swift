@@ -48,7 +48,7 @@ struct ExtentFile: Sendable, Hashable {
         else {
             throw LogDamage(
                 path: path,
-                problem: "the checkpoint's list of extents is damaged or missing"
+                failure: "the checkpoint's list of extents is damaged or missing"
             )
         }
         return extents

@@ -59,7 +59,7 @@ struct AbortedFile: Sendable, Hashable {
         guard let chunk = try file.bytes(at: 0, count: file.size).flatMap(chunk(from:)) else {
             throw LogDamage(
                 path: path,
-                problem: "the checkpoint's list of aborted transactions is damaged or missing"
+                failure: "the checkpoint's list of aborted transactions is damaged or missing"
             )
         }
         return chunk

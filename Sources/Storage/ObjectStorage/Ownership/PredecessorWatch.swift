@@ -10,7 +10,7 @@ package struct PredecessorWatch: Sendable {
     package init() {}
 
     /// Whether the silence has lasted long enough for a takeover.
-    package mutating func isSilent(
+    package mutating func isUnresponsive(
         in bucket: Bucket,
         _ standing: PrefixOwnership.Standing
     ) async throws(ObjectStoreError) -> Bool {

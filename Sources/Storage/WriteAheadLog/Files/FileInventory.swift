@@ -103,7 +103,7 @@ final class FileInventory: Sendable {
         onAvailable.withLock { $0.call = handler }
     }
 
-    private func tellAvailable() { onAvailable.withLock { $0.call }?() }
+    private func notifyAvailable() { onAvailable.withLock { $0.call }?() }
 
     private func countLive(_ state: inout State) {
         let bytes = state.live.reduce(0) { $0 + $1.capacity }
@@ -173,10 +173,10 @@ final class FileInventory: Sendable {
         let (first, sequence) = state.withLock { ($0.free.first, $0.nextSequence) }
         let name = first ?? FileName.new(sequence)
         var filled: Int?
-        let hasRoom = (try? checkRoom()) != nil
-        if hasRoom { filled = try? maker.fill(name, to: size) }
+        let hasCapacity = (try? checkFreeSpace()) != nil
+        if hasCapacity { filled = try? maker.fill(name, to: size) }
         // A sync may have failed, and a later one would not report it.
-        let isDiscarded = filled == nil && (hasRoom || first == nil)
+        let isDiscarded = filled == nil && (hasCapacity || first == nil)
         if isDiscarded { try? maker.files.remove(maker.path(name)) }
         state.withLock { state in
             if isDiscarded { state.free.removeAll { $0 == name } }
@@ -206,7 +206,7 @@ final class FileInventory: Sendable {
         }
         do {
             let isNew = recycled == nil || recycled == FileName.new(sequence)
-            if isNew { try checkRoom() } else { CoverageMark.walFileRecycled.hit() }
+            if isNew { try checkFreeSpace() } else { CoverageMark.walFileRecycled.hit() }
             let file = try maker.make(
                 sequence: sequence,
                 salt: salt,
@@ -220,7 +220,7 @@ final class FileInventory: Sendable {
                 state.isPreparing = false
             }
             cannotMake.store(false, ordering: .relaxed)
-            tellAvailable()
+            notifyAvailable()
         } catch {
             // The log grows the file it has, or tells that the disk is full, and asks again. Should
             // the rename have happened, the next attempt replaces what it left.
@@ -242,7 +242,7 @@ final class FileInventory: Sendable {
     }
 
     /// Leaves the last of the disk to those who need it now.
-    private func checkRoom() throws(FileError) {
+    private func checkFreeSpace() throws(FileError) {
         let available = try maker.files.availableBytes(maker.directory)
         guard available >= 2 * configuration.fileBytes else {
             throw FileError(.noSpace, operation: "prepare a file", path: maker.directory)
@@ -291,7 +291,7 @@ final class FileInventory: Sendable {
         }
         guard hasFreed else { return }
         state.withLock { $0.retryAt = .min }
-        tellAvailable()
+        notifyAvailable()
     }
 
     /// Keeps a free file if the limit allows it, and else removes it.
@@ -337,7 +337,7 @@ final class FileInventory: Sendable {
                 then(.failure(.file(error)))
             }
             wantZeroing()
-            tellAvailable()
+            notifyAvailable()
         }
     }
 
@@ -383,7 +383,7 @@ final class FileInventory: Sendable {
 
     /// One file per job, so that the next file is made in between.
     private func zeroDirtyFile() {
-        defer { tellAvailable() }
+        defer { notifyAvailable() }
         guard let name = state.withLock({ $0.dirty.first }) else {
             return state.withLock { $0.isZeroing = false }
         }

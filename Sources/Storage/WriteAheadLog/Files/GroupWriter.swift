@@ -33,7 +33,7 @@ final class GroupWriter: @unchecked Sendable {
     private(set) var end: Int
     private(set) var nextNumber: UInt64
     private(set) var highestTerm: UInt64
-    private let life: UInt64
+    private let incarnation: UInt64
     private let bounds: BoundsFile?
     private var recordedTail: LogBounds.Tail
     /// The size of `file` as of its last sync.
@@ -51,7 +51,7 @@ final class GroupWriter: @unchecked Sendable {
         clock: any Clock,
         metrics: WALMetrics,
         resuming log: ResumedLog,
-        life: UInt64
+        incarnation: UInt64
     ) {
         self.configuration = configuration
         self.inventory = inventory
@@ -65,7 +65,7 @@ final class GroupWriter: @unchecked Sendable {
         bounds = log.bounds
         recordedTail = log.tail
         durableSize = log.tail.size
-        self.life = life
+        self.incarnation = incarnation
     }
 
     var marker: CleanShutdownMarker {
@@ -92,7 +92,7 @@ final class GroupWriter: @unchecked Sendable {
                 try confirmEnd()
                 return .durable(nil)
             }
-            if let refusal = try findRoom(for: header.paddedLength) { return .full(refusal) }
+            if let refusal = try findFreeSpace(for: header.paddedLength) { return .full(refusal) }
         } catch {
             return .failed(error)
         }
@@ -169,7 +169,7 @@ final class GroupWriter: @unchecked Sendable {
         return BatchHeader(
             sequence: file.sequence,
             number: nextNumber,
-            life: life,
+            incarnation: incarnation,
             offset: end,
             length: length,
             count: count,
@@ -194,9 +194,9 @@ final class GroupWriter: @unchecked Sendable {
     }
 
     /// Returns the disk's refusal if it has no room.
-    private func findRoom(for bytes: Int) throws(FileError) -> FileError? {
+    private func findFreeSpace(for bytes: Int) throws(FileError) -> FileError? {
         do {
-            try makeRoom(for: bytes)
+            try allocateSpace(for: bytes)
             return nil
         } catch {
             guard error.reason == .noSpace else { throw error }
@@ -246,7 +246,7 @@ final class GroupWriter: @unchecked Sendable {
     ///
     /// An empty file is never left behind, so that one without a batch before one with batches is
     /// always damage.
-    private func makeRoom(for bytes: Int) throws(FileError) {
+    private func allocateSpace(for bytes: Int) throws(FileError) {
         guard end + bytes > file.capacity || file.sequence < inventory.erasedBelow else { return }
         if end > WALBlock.size {
             if let next = inventory.takeNext() {

@@ -38,7 +38,7 @@ struct BatchHeader: Equatable {
 
     let sequence: UInt64
     let number: UInt64
-    let life: UInt64
+    let incarnation: UInt64
     let offset: Int
     /// Header and records, without the padding.
     let length: Int
@@ -51,7 +51,7 @@ struct BatchHeader: Equatable {
     init(
         sequence: UInt64,
         number: UInt64,
-        life: UInt64,
+        incarnation: UInt64,
         offset: Int,
         length: Int,
         count: Int,
@@ -60,7 +60,7 @@ struct BatchHeader: Equatable {
     ) {
         self.sequence = sequence
         self.number = number
-        self.life = life
+        self.incarnation = incarnation
         self.offset = offset
         self.length = length
         self.count = count
@@ -73,7 +73,7 @@ struct BatchHeader: Equatable {
         bytes.storeLittleEndian(Self.magic, at: 0)
         bytes.storeLittleEndian(sequence, at: 8)
         bytes.storeLittleEndian(number, at: 16)
-        bytes.storeLittleEndian(life, at: 24)
+        bytes.storeLittleEndian(incarnation, at: 24)
         bytes.storeLittleEndian(UInt32(length), at: 32)
         bytes.storeLittleEndian(UInt32(count), at: 36)
         bytes.storeLittleEndian(UInt32(offset), at: 40)
@@ -94,7 +94,7 @@ struct BatchHeader: Equatable {
         sequence = file.sequence
         self.offset = offset
         number = bytes.loadLittleEndian(at: 16, as: UInt64.self)
-        life = bytes.loadLittleEndian(at: 24, as: UInt64.self)
+        incarnation = bytes.loadLittleEndian(at: 24, as: UInt64.self)
         length = Int(bytes.loadLittleEndian(at: 32, as: UInt32.self))
         count = Int(bytes.loadLittleEndian(at: 36, as: UInt32.self))
         highestTerm = bytes.loadLittleEndian(at: 48, as: UInt64.self)

@@ -100,7 +100,7 @@ package struct WALRecovery: ~Copyable {
     private let onRecord: RecordHandler
     private var expected: UInt64?
     /// Of the batch before the expected one.
-    private var life: UInt64?
+    private var incarnation: UInt64?
     private var highestTerm: UInt64 = 0
     private var places: [Place] = []
     /// Damage that was found, but not yet what is behind it.
@@ -285,7 +285,7 @@ package struct WALRecovery: ~Copyable {
         _ index: Int
     ) throws {
         highestTerm = max(highestTerm, batch.highestTerm)
-        try tellDamage()
+        try reportDamage()
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .recoveryDropsRecords {
             var left = batch.count
@@ -302,7 +302,7 @@ package struct WALRecovery: ~Copyable {
 
     private mutating func passed(_ batch: BatchHeader, _ index: Int) {
         expected = batch.number + 1
-        life = batch.life
+        incarnation = batch.incarnation
         places[index].unconfirmed.removeFirst(
             max(0, places[index].unconfirmed.count - batch.overlap)
         )
@@ -317,7 +317,7 @@ package struct WALRecovery: ~Copyable {
     ///
     /// A start erases such batches. This covers one whose erasure a failed fdatasync has lost.
     private func isLeftOver(_ batch: BatchHeader, _ index: Int) -> Bool {
-        batch.overlap > 0 && batch.number == expected && batch.life != life
+        batch.overlap > 0 && batch.number == expected && batch.incarnation != incarnation
             && places[index].hasBatches
     }
 
@@ -372,7 +372,7 @@ package struct WALRecovery: ~Copyable {
                 highestTerm = max(highestTerm, header.highestTerm)
                 expected = header.number + 1
                 places[index].offset = header.offset + header.paddedLength
-                life = header.life
+                incarnation = header.incarnation
                 places[index].unconfirmed = []
                 places[index].hasBatches = true
                 continue
@@ -409,7 +409,7 @@ package struct WALRecovery: ~Copyable {
         } else if let tail = bounds.tail, let (path, offset) = try firstLost(before: tail) {
             try loseEnd(in: path, at: offset, nextNumber: tail.nextNumber, term: tail.termLimit)
         }
-        try tellDamage()
+        try reportDamage()
     }
 
     /// The log ends before the marker of its clean shutdown.
@@ -489,7 +489,7 @@ package struct WALRecovery: ~Copyable {
         if damage == nil { damage = (path, offset) }
     }
 
-    private mutating func tellDamage() throws {
+    private mutating func reportDamage() throws {
         guard let (path, offset) = damage, let onDamage else { return }
         damage = nil
         CoverageMark.walDamageReadOn.hit()

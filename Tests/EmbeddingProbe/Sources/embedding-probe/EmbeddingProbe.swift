@@ -76,7 +76,7 @@ struct EmbeddingProbe {
     /// Two lives of three nodes, whose logs are files of this package's own.
     private static func onOwnStorage(in folder: String) async throws {
         let voters = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
-        for life in 1...2 {
+        for incarnation in 1...2 {
             let hosts = try await connectedHosts(voters, in: folder)
             var groups: [ReplicaID: RaftGroup<Counter>] = [:]
             for host in hosts {
@@ -87,7 +87,7 @@ struct EmbeddingProbe {
                 try await add(number, groups)
                 if number == 5 { try await groups[ReplicaID(2)]?.compact() }
             }
-            for group in groups.values { try await expect(55 * life, in: group) }
+            for group in groups.values { try await expect(55 * incarnation, in: group) }
             for host in hosts { try await host.close() }
         }
         print("a group of three on its own storage: 110 on each after a restart")

@@ -59,20 +59,20 @@ struct Cluster {
     var image: MetadataImage { controller.decided }
 
     @discardableResult
-    mutating func run(_ request: MetadataCommand.Request, isRetry: Bool = false) -> MetadataAnswer {
+    mutating func run(_ request: MetadataCommand.Request, isRetry: Bool = false) -> MetadataResult {
         let decision = controller.handle(MetadataCommand(request, isRetry: isRetry), at: now)
         log += decision.records
-        return decision.answer
+        return decision.result
     }
 
-    mutating func commit<Answer>(_ decision: Decision<Answer>) -> Answer {
+    mutating func commit<Value>(_ decision: Decision<Value>) -> Value {
         log += decision.records
-        return decision.answer
+        return decision.result
     }
 
     @discardableResult
     mutating func silence(_ id: Int32) -> Int {
-        let decision = controller.brokerIsSilent(id)
+        let decision = controller.brokerTimedOut(id)
         log += decision.records
         return decision.records.count
     }
@@ -92,7 +92,7 @@ struct Cluster {
         partitions: Int32 = 1,
         replicationFactor: Int16 = -1,
         assignments: [[Int32]] = []
-    ) -> MetadataAnswer.Outcome? {
+    ) -> MetadataResult.Outcome? {
         let topic = MetadataCommand.TopicCreation(
             id: Self.id(number),
             name: name,
@@ -134,13 +134,13 @@ struct Cluster {
     }
 
     @discardableResult
-    mutating func report(_ reports: [GroupLeadership], by broker: Int32) -> MetadataAnswer {
+    mutating func report(_ reports: [GroupLeadership], by broker: Int32) -> MetadataResult {
         let epoch = image.broker(broker)?.epoch ?? 0
         return run(.reportLeaderships(broker: broker, epoch: epoch, reports))
     }
 }
 
-extension MetadataAnswer {
+extension MetadataResult {
     /// The only outcome of a command that names one thing.
     var outcome: Outcome? {
         switch self {

@@ -5,7 +5,7 @@ import KafkaProtocol
 import Testing
 
 /// What a client says when it joins.
-struct Joiner {
+struct JoiningMember {
     var group = "g"
     var id = ""
     var instance: String?
@@ -27,21 +27,25 @@ struct Member {
 
 extension Coordinator {
     @discardableResult
-    func join(_ joiner: Joiner) -> ReplyToken {
+    func join(_ newMember: JoiningMember) -> ReplyToken {
         var request = JoinGroupRequest()
-        request.groupId = joiner.group
-        request.memberId = joiner.id
-        request.groupInstanceId = joiner.instance
-        request.protocolType = joiner.type
-        request.sessionTimeoutMs = joiner.session
-        request.rebalanceTimeoutMs = joiner.rebalance
-        request.protocols = joiner.protocols.map { name, metadata in
+        request.groupId = newMember.group
+        request.memberId = newMember.id
+        request.groupInstanceId = newMember.instance
+        request.protocolType = newMember.type
+        request.sessionTimeoutMs = newMember.session
+        request.rebalanceTimeoutMs = newMember.rebalance
+        request.protocols = newMember.protocols.map { name, metadata in
             var entry = JoinGroupRequest.JoinGroupRequestProtocol()
             entry.name = name
             entry.metadata = ByteSlice(metadata)
             return entry
         }
-        let client = GroupClient(clientID: joiner.client, host: "/host", version: joiner.version)
+        let client = GroupClient(
+            clientID: newMember.client,
+            host: "/host",
+            version: newMember.version
+        )
         return perform { $0.join(request, client, token: $1, now: now) }
     }
 
@@ -178,26 +182,26 @@ extension Coordinator {
     // MARK: Whole phases
 
     /// The members join together and sync; the first leads.
-    func formGroup(_ joiners: [Joiner]) throws -> [Member] {
-        let group = joiners[0].group
+    func formGroup(_ newMembers: [JoiningMember]) throws -> [Member] {
+        let group = newMembers[0].group
         // The first one's join is over at once; the others bring it back.
-        var tokens = [join(joiners[0])]
+        var tokens = [join(newMembers[0])]
         let first = try joined(tokens[0])
-        for joiner in joiners.dropFirst() { tokens.append(join(joiner)) }
-        if joiners.count > 1 {
-            var again = joiners[0]
+        for newMember in newMembers.dropFirst() { tokens.append(join(newMember)) }
+        if newMembers.count > 1 {
+            var again = newMembers[0]
             again.id = first.memberId
             tokens[0] = join(again)
         }
         var members: [Member] = []
-        for (token, joiner) in zip(tokens, joiners) {
+        for (token, newMember) in zip(tokens, newMembers) {
             let response = try joined(token)
             #expect(response.code == ErrorCode.none)
             members.append(
                 Member(
                     id: response.memberId,
                     generation: response.generationId,
-                    instance: joiner.instance
+                    instance: newMember.instance
                 )
             )
         }

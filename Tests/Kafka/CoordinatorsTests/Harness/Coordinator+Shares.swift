@@ -53,7 +53,7 @@ extension Coordinator {
 
     /// Ends the attempts in flight as the partitions' leaders would, and returns their intents.
     @discardableResult
-    func answerShareCalls(_ code: (ShareIntent) -> ErrorCode = { _ in .none }) -> [ShareIntent] {
+    func respondToShareCalls(_ code: (ShareIntent) -> ErrorCode = { _ in .none }) -> [ShareIntent] {
         let calls = shareCalls
         shareCalls = []
         for (group, intents) in calls {
@@ -66,7 +66,7 @@ extension Coordinator {
     @discardableResult
     func startShareGroup(_ group: String = "g") throws -> [ShareIntent] {
         try shareHeartbeat("starter", group: group)
-        let intents = answerShareCalls()
+        let intents = respondToShareCalls()
         try shareHeartbeat("starter", epoch: -1, group: group)
         return intents
     }

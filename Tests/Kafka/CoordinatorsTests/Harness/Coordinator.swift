@@ -24,7 +24,7 @@ final class Coordinator {
     private(set) var isLeading = true
     private(set) var underWay: [CoordinatorWrite] = []
     private var replies: [ReplyToken: GroupReply] = [:]
-    private var unanswered: Set<ReplyToken> = []
+    private var outstanding: Set<ReplyToken> = []
     private var nextToken: UInt64 = 1
     private var nextSuffix = 1
 
@@ -55,7 +55,7 @@ final class Coordinator {
     func perform(_ body: (GroupCoordinatorShard, ReplyToken) -> GroupEffects) -> ReplyToken {
         let token = ReplyToken(nextToken)
         nextToken += 1
-        unanswered.insert(token)
+        outstanding.insert(token)
         take(body(shard, token))
         return token
     }
@@ -64,7 +64,7 @@ final class Coordinator {
         for (token, reply) in effects.replies {
             #expect(replies[token] == nil, "\(token) was answered twice")
             replies[token] = reply
-            unanswered.remove(token)
+            outstanding.remove(token)
         }
         underWay += effects.writes
         for case .resolvePatterns(let query) in effects.actions { patternQueries.append(query) }
@@ -145,7 +145,7 @@ final class Coordinator {
 
     // MARK: Replies
 
-    func isWaiting(_ token: ReplyToken) -> Bool { unanswered.contains(token) }
+    func isWaiting(_ token: ReplyToken) -> Bool { outstanding.contains(token) }
 
     func reply(_ token: ReplyToken, _ place: SourceLocation) throws -> GroupReply {
         try #require(replies[token], "\(token) is not answered", sourceLocation: place)

@@ -349,17 +349,18 @@ import Testing
     @Test func `an empty group converts from and to the classic protocol, with its offsets`() throws
     {
         let coordinator = Coordinator.forStreams()
-        let classic = try coordinator.formGroup([Joiner()])[0]
+        let classic = try coordinator.formGroup([JoiningMember()])[0]
         coordinator.askToCommit([("t", 0, 7)], member: classic.id, generation: classic.generation)
         #expect(try coordinator.streams(.init(joining: "a")).code == .groupIdNotFound)
         coordinator.leave(classic.id)
         #expect(try coordinator.streams(.init(joining: "a")).tasks == both)
         #expect(coordinator.replayed().list().map(\.type) == [.streams])
         #expect(
-            try coordinator.joined(coordinator.join(Joiner())).code == .inconsistentGroupProtocol
+            try coordinator.joined(coordinator.join(JoiningMember())).code
+                == .inconsistentGroupProtocol
         )
         try coordinator.streams(.init("a", epoch: -1))
-        #expect(try coordinator.formGroup([Joiner()]).count == 1)
+        #expect(try coordinator.formGroup([JoiningMember()]).count == 1)
         #expect(coordinator.groupType == .classic && coordinator.offset("t") == 7)
     }
 

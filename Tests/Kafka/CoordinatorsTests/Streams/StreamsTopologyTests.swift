@@ -46,8 +46,8 @@ import Testing
             Subtopology("0", reads: ["t"], writes: ["x"]),
             Subtopology("1", reads: ["u"], writes: ["y"]),
         ]
-        func counts(_ joiner: Subtopology) throws -> [String: Int32] {
-            try join(writers + [joiner], topics: ["t": 2, "u": 3, "v": 5]).missingTopics
+        func counts(_ newMember: Subtopology) throws -> [String: Int32] {
+            try join(writers + [newMember], topics: ["t": 2, "u": 3, "v": 5]).missingTopics
         }
         #expect(
             try counts(.init("2", reads: ["v"], repartitioned: ["x": 0, "y": 0], joins: true))

@@ -14,10 +14,10 @@ import Testing
     @Test(arguments: Interlude.allCases, [true, false])
     func `a deleted topic's offsets return, whatever came between`(
         interlude: Interlude,
-        isHeard: Bool
+        isResponsive: Bool
     ) {
         log.commit(10, 20)
-        let act = log.deleteTopic(isHeard: isHeard)
+        let act = log.deleteTopic(isResponsive: isResponsive)
         switch interlude {
         case .nothing: break
         case .failover: log.failOver(keeping: 2)
@@ -30,7 +30,7 @@ import Testing
             log.expire()
         }
         let visible: [Int64] = interlude == .newTopic ? [1, 2] : []
-        if isHeard || interlude != .nothing { #expect(log.offsets() == visible) }
+        if isResponsive || interlude != .nothing { #expect(log.offsets() == visible) }
         #expect(log.shard.topicPositions.groups(of: act).groups == ["g"])
         log.bringBack(act, as: "u") {
             log.expire()
@@ -75,7 +75,7 @@ import Testing
         let first = log.deleteTopic()
         log.create("t")
         log.commit(1)
-        let second = log.deleteTopic(isHeard: false)
+        let second = log.deleteTopic(isResponsive: false)
         log.bringBack(first, as: "t")
         log.bringBack(second, as: "u")
         #expect(log.offsets() == [10] && log.offsets(in: "u") == [1])

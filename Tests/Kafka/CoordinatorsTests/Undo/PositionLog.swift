@@ -141,9 +141,9 @@ final class PositionLog {
     }
 
     @discardableResult
-    func deleteTopic(_ name: String = "t", isHeard: Bool = true) -> UndoAct {
+    func deleteTopic(_ name: String = "t", isResponsive: Bool = true) -> UndoAct {
         let act = addAct(.topicDeletion, on: name)
-        if isHeard { run { shard, _ in shard.topicDeleted(name, id: act.topicID, now: 0) } }
+        if isResponsive { run { shard, _ in shard.topicDeleted(name, id: act.topicID, now: 0) } }
         return act
     }
 
@@ -227,8 +227,8 @@ final class PositionLog {
     func undo(_ act: PositionAct? = nil) -> ErrorCode? {
         let number = (act ?? acts.last)?.number ?? -1
         let reply = run { $0.groupActs.undo(number, of: "g", by: "User:bob", token: $1, now: 0) }
-        guard case .undo(let problem) = reply else { return nil }
-        return problem?.code ?? ErrorCode.none
+        guard case .undo(let failure) = reply else { return nil }
+        return failure?.code ?? ErrorCode.none
     }
 
     /// Does what the driver does, with leaders that report `state` and confirm.

@@ -16,7 +16,7 @@ import Testing
 @Suite struct BucketClaimTests {
     private func storeErrors(_ cluster: TieredCluster) throws -> [String] {
         let admin = try #require(cluster[1].node).admin
-        return try cluster.nodes.perform { _ in await admin.health() }.problems.compactMap {
+        return try cluster.nodes.perform { _ in await admin.health() }.issues.compactMap {
             if case .objectStore(_, let text) = $0 { text } else { nil }
         }
     }

@@ -62,9 +62,9 @@ import Testing
         }
     }
 
-    private func storeProblems(_ cluster: TieredCluster, on node: Int32 = 1) throws -> [String] {
+    private func storeIssues(_ cluster: TieredCluster, on node: Int32 = 1) throws -> [String] {
         let admin = try #require(cluster[node].node).admin
-        return try cluster.nodes.perform { _ in await admin.health() }.problems.compactMap {
+        return try cluster.nodes.perform { _ in await admin.health() }.issues.compactMap {
             if case .objectStore(_, let text) = $0 { text } else { nil }
         }
     }
@@ -293,25 +293,25 @@ import Testing
         let cluster = try TieredCluster { $0.objectStorage?.recoveryIntervalMilliseconds = 1_000 }
         try cluster.createTopic()
         try take(cluster)
-        #expect(try storeProblems(cluster) == [])
+        #expect(try storeIssues(cluster) == [])
         cluster.store.condition = .refusingCredentials
         try cluster.produce(3)
         #expect("\(try request(cluster, through: 2))".contains("the credentials are refused"))
         cluster.run(seconds: 5)
         for node in 1...3 as ClosedRange<Int32> {
-            let problems = try storeProblems(cluster, on: node)
-            #expect(problems.contains { $0.hasPrefix("the object store fails") }, "\(problems)")
+            let issues = try storeIssues(cluster, on: node)
+            #expect(issues.contains { $0.hasPrefix("the object store fails") }, "\(issues)")
             #expect(
-                problems.contains {
+                issues.contains {
                     $0.hasPrefix("no recovery point for") && $0.hasSuffix("refused")
                 },
-                "\(problems)"
+                "\(issues)"
             )
             let admin = try #require(cluster[node].node).admin
             #expect(try cluster.nodes.perform { _ in await admin.readiness() } == .ready)
         }
         cluster.store.condition = .healthy
-        try cluster.wait("health returns") { try storeProblems(cluster).isEmpty }
+        try cluster.wait("health returns") { try storeIssues(cluster).isEmpty }
     }
 
     @Test func `health names an object that a kept point has lost`() throws {
@@ -322,7 +322,7 @@ import Testing
         cluster.store.objects[lost] = nil
         try take(cluster)
         try cluster.wait("the loss is reported") {
-            try storeProblems(cluster, on: 3).contains { $0.contains(lost) }
+            try storeIssues(cluster, on: 3).contains { $0.contains(lost) }
         }
     }
 
@@ -339,7 +339,7 @@ import Testing
             )
         )
         #expect(
-            try storeProblems(cluster).contains { $0.contains("orders-0, but no object store") }
+            try storeIssues(cluster).contains { $0.contains("orders-0, but no object store") }
         )
     }
 

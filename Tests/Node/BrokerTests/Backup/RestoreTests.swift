@@ -180,7 +180,7 @@ import Testing
             new.store.condition = seed % 3 == 0 ? .refusingCredentials : .down
             for machine in new.nodes.machines { machine.start() }
             new.run(seconds: 5)
-            #expect(new.nodes.machines.allSatisfy { $0.node == nil && $0.problem == nil })
+            #expect(new.nodes.machines.allSatisfy { $0.node == nil && $0.failure == nil })
             new.store.condition = .flaky(percent: 25)
             for _ in 0..<8 {
                 _ = new.nodes.simulation.run(for: .milliseconds(Int64(generator.below(400))))

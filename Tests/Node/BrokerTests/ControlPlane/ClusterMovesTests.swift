@@ -102,9 +102,12 @@ import Testing
         }
         try Self.waitEven(cluster, "orders")
         for machine in cluster.machines {
-            let told = try cluster.told(of: ["orders"], by: machine)
-            #expect(told.brokers.map(\.nodeId).sorted() == [1, 2, 3], "as node \(machine.id) says")
-            #expect(told.topics.first?.partitions.allSatisfy { $0.leaderId > 0 } == true)
+            let reported = try cluster.metadata(of: ["orders"], by: machine)
+            #expect(
+                reported.brokers.map(\.nodeId).sorted() == [1, 2, 3],
+                "as node \(machine.id) says"
+            )
+            #expect(reported.topics.first?.partitions.allSatisfy { $0.leaderId > 0 } == true)
         }
     }
 
@@ -418,7 +421,7 @@ import Testing
         // The second time there is a log, which the first has made.
         for _ in 1...2 {
             only.start()
-            #expect(throws: NodeProblem.self) { try only.waitReady() }
+            #expect(throws: NodeError.self) { try only.waitReady() }
             only.kill()
         }
     }
@@ -429,7 +432,7 @@ import Testing
         let only = cluster.machine(1)
         _ = try Self.loseMetadata(of: only, in: cluster)
         only.start()
-        #expect(throws: RecoveryProblem.self) { try only.waitReady() }
+        #expect(throws: RecoveryError.self) { try only.waitReady() }
     }
 
     /// The files of the log, each from there, or from its header, to there.
@@ -490,8 +493,8 @@ import Testing
         third.kill()
         third.damage = { Self.damage($0, to: end) }
         third.start()
-        let problem = #expect(throws: NodeProblem.self) { try third.waitReady() }
-        #expect(problem?.description.hasSuffix("`chronik cluster replace 3`") == true)
+        let failure = #expect(throws: NodeError.self) { try third.waitReady() }
+        #expect(failure?.description.hasSuffix("`chronik cluster replace 3`") == true)
         third.kill()
         third.disk.replace()
         let admin = try #require(cluster.machine(1).node).admin
@@ -526,9 +529,9 @@ import Testing
             entry.partitions = [part]
             var fetch = FetchRequest()
             fetch.topics = [entry]
-            let answer = try cluster.ask(fetch, version: 11, of: machine)
+            let response = try cluster.ask(fetch, version: 11, of: machine)
             #expect(
-                answer.responses.first?.partitions.first?.errorCode
+                response.responses.first?.partitions.first?.errorCode
                     == ErrorCode.unknownTopicOrPartition.rawValue
             )
         }

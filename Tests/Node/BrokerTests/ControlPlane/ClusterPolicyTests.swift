@@ -120,7 +120,7 @@ import Testing
                 try await follower.write(command, for: Self.alice).requireDone()
             }
         }
-        let refusal = #expect(throws: MetadataProblem.self) { try delete("other") }
+        let refusal = #expect(throws: MetadataError.self) { try delete("other") }
         #expect(refusal?.code == .topicAuthorizationFailed)
         try delete("hers")
     }
@@ -152,7 +152,7 @@ import Testing
         let outcome = try cluster.perform { [request] _ in
             await proxy.pass(request, of: ForwardedClient(node: 1, identity: Self.alice), to: 2)
         }
-        guard case .answered(let response) = outcome else {
+        guard case .responded(let response) = outcome else {
             Issue.record("\(outcome)")
             return
         }

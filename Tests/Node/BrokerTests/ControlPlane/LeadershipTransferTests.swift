@@ -174,9 +174,9 @@ import Testing
         first.disk.failure = { operation, path in
             operation == .read && path.hasPrefix("/data/topics/t-0/") ? .inputOutput : nil
         }
-        let answer = try cluster.ask(FetchRequest("t", 0, from: 0), version: 11, of: first)
+        let response = try cluster.ask(FetchRequest("t", 0, from: 0), version: 11, of: first)
         #expect(
-            answer.responses.first?.partitions.first?.errorCode
+            response.responses.first?.partitions.first?.errorCode
                 == ErrorCode.kafkaStorageError.rawValue
         )
         try cluster.eventually("another leads", seconds: 5) { leader() != 1 }

@@ -47,21 +47,21 @@ import Testing
         topic.replicationFactor = 3
         var request = CreateTopicsRequest()
         request.topics = [topic]
-        let answer = Answer()
+        let reply = PendingResult()
         let address = machine.address
         let asked = request
         let loop = cluster.clients.loops[0]
         Task(executorPreference: loop) {
             let client = try await TestClient.open(address, on: loop)
             let response = try await client.call(asked, version: 5)
-            answer.code = response.topics.first?.errorCode
+            reply.code = response.topics.first?.errorCode
             client.socket.close()
         }
-        _ = cluster.simulation.run(for: .milliseconds(milliseconds)) { answer.code != nil }
-        return answer.code
+        _ = cluster.simulation.run(for: .milliseconds(milliseconds)) { reply.code != nil }
+        return reply.code
     }
 
-    private final class Answer: @unchecked Sendable {
+    private final class PendingResult: @unchecked Sendable {
         // Unchecked: the simulation runs on one thread.
         var code: Int16?
     }
@@ -87,9 +87,9 @@ import Testing
         Self.cut(cluster, leader)
         var request = InitProducerIdRequest()
         request.transactionalId = nil
-        let answer = try cluster.ask(request, version: 4, of: leader)
+        let response = try cluster.ask(request, version: 4, of: leader)
         // One that is told of a coordinator that is not available looks for that of a transaction.
-        #expect(answer.errorCode == ErrorCode.coordinatorLoadInProgress.rawValue)
+        #expect(response.errorCode == ErrorCode.coordinatorLoadInProgress.rawValue)
     }
 
     @Test func `a leader's own word is enough, and what it loses is counted`() throws {

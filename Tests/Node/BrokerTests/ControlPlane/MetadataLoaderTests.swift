@@ -24,10 +24,10 @@ import Testing
     }
 
     private final class Supervisor: MembershipObserver {
-        let problems = Mutex<[String]>([])
+        let issues = Mutex<[String]>([])
 
-        func nodeWasRefused(_ problem: NodeProblem) {
-            problems.withLock { $0.append("\(problem)") }
+        func nodeWasRefused(_ failure: NodeError) {
+            issues.withLock { $0.append("\(failure)") }
         }
         func nodeWasRemoved() {}
         func nodeMustRestart() {}
@@ -61,9 +61,9 @@ import Testing
         try cluster.perform { _ in await Self.commit(record.0, in: metadata) }
         if isFlushed { try machine.stop() } else { machine.kill() }
         machine.start()
-        try cluster.eventually("the start fails") { machine.problem != nil }
-        let problem = try #require(machine.problem)
-        #expect("\(problem)".contains(record.1))
+        try cluster.eventually("the start fails") { machine.failure != nil }
+        let failure = try #require(machine.failure)
+        #expect("\(failure)".contains(record.1))
     }
 
     @Test func `a follower that cannot read a committed record is ended`() throws {
@@ -74,9 +74,9 @@ import Testing
             try cluster.perform { _ in await Self.commit([250, 0], in: metadata) }
         }
         try cluster.eventually("both followers end") {
-            supervisor.problems.withLock { $0.count } == 2
+            supervisor.issues.withLock { $0.count } == 2
         }
-        let problems = supervisor.problems.withLock { $0 }
-        #expect(problems.allSatisfy { $0.hasSuffix("upgrade this node") })
+        let issues = supervisor.issues.withLock { $0 }
+        #expect(issues.allSatisfy { $0.hasSuffix("upgrade this node") })
     }
 }

@@ -14,7 +14,7 @@ import Testing
 @Suite struct MetadataReadTests {
     /// Answers that more is committed than will ever be.
     private struct LeaderAhead: NodeCalls {
-        let heard: [Int32: UInt64] = [:]
+        let livePeers: [Int32: UInt64] = [:]
 
         func call(
             _ node: Int32,
@@ -22,13 +22,13 @@ import Testing
             _ payload: ByteRope,
             within nanoseconds: Int64
         ) async throws(PeerCallError) -> ByteSlice {
-            MetadataAttempt.answered(.outcomes([]), position: 1 << 40).encoded()
+            MetadataAttempt.responded(.outcomes([]), position: 1 << 40).encoded()
         }
     }
 
     @Test func `a node that lags answers nothing old, and each who asks waits for itself`() throws {
         let cluster = try NodeCluster(seed: 47)
-        let controller = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let lagging = try #require(cluster.machines.first { $0.id != controller })
         let metadata = try #require(lagging.node).admin.metadata
         let waits = try cluster.perform(seconds: 90) { loop in

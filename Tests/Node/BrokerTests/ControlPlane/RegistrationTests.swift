@@ -30,7 +30,7 @@ import Testing
         }
         joining.start()
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(joining.node == nil && joining.problem == nil)
+        #expect(joining.node == nil && joining.failure == nil)
         for machine in cluster.up { machine.disk.failure = nil }
         try joining.waitReady()
     }
@@ -41,7 +41,7 @@ import Testing
         let alone = cluster.machine(1)
         alone.start()
         _ = cluster.simulation.run(for: .seconds(10))
-        #expect(alone.node == nil && alone.problem == nil)
+        #expect(alone.node == nil && alone.failure == nil)
         let address = alone.address
         #expect(throws: NetworkError.self) {
             try cluster.perform { loop in try await loop.connect(address).close() }
@@ -74,7 +74,7 @@ import Testing
         try cluster.eventually("one serves") { !cluster.up.isEmpty }
         let first = cluster.up[0]
         try #require(first.image.brokers.count < 3)
-        let topic = try #require(try cluster.told(of: ["t"], by: first).topics.first)
+        let topic = try #require(try cluster.metadata(of: ["t"], by: first).topics.first)
         #expect(topic.errorCode == ErrorCode.none.rawValue)
         #expect(topic.partitions.first?.replicaNodes.sorted() == [1, 2, 3])
     }
@@ -104,8 +104,8 @@ import Testing
         let third = cluster.machine(3)
         let admin = try #require(third.node).admin
         try cluster.eventually("all five vote") {
-            let told = try? cluster.perform { _ in await admin.members() }
-            return told?.members.allSatisfy(\.isVoter) == true
+            let reported = try? cluster.perform { _ in await admin.members() }
+            return reported?.members.allSatisfy(\.isVoter) == true
         }
         for id: Int32 in [1, 2] { cluster.machine(id).kill() }
         try cluster.eventually("the others fence them", seconds: 10) {
@@ -177,7 +177,7 @@ import Testing
             operation == .write && path.hasPrefix("/data/wal/") ? .noSpace : nil
         }
         // Longer than it waits for its registration to arrive in its own image.
-        _ = cluster.simulation.run(for: MetadataService.patience + .seconds(10))
+        _ = cluster.simulation.run(for: MetadataService.timeout + .seconds(10))
         #expect(!third.hasFiles(of: MetadataPartition.id.topic))
         third.disk.cutPower()
         third.kill()
@@ -199,8 +199,8 @@ import Testing
         try cluster.eventually("it leads") { led() == lost }
         cluster.simulation.network.partition("node\(lost)", "node\(leader)")
         try cluster.eventually("another leads", seconds: 30) { led() != lost }
-        let told = try cluster.told(of: ["t"], by: cluster.machine(leader))
-        #expect(told.topics.first?.partitions.first?.leaderId != -1)
+        let reported = try cluster.metadata(of: ["t"], by: cluster.machine(leader))
+        #expect(reported.topics.first?.partitions.first?.leaderId != -1)
     }
 
     @Test(arguments: [false, true])
@@ -244,7 +244,7 @@ import Testing
         for machine in cluster.machines { machine.start() }
         // The first has heard both others, and begins.
         _ = cluster.simulation.run(for: .seconds(20))
-        #expect(cluster.machines.allSatisfy { $0.node == nil && $0.problem == nil })
+        #expect(cluster.machines.allSatisfy { $0.node == nil && $0.failure == nil })
         for id in restarted { cluster.machine(id).kill() }
         cluster.simulation.network.heal("node2", "node3")
         for id in restarted { cluster.machine(id).start() }
@@ -261,8 +261,8 @@ import Testing
         let metadata = try #require(cluster.machine(1).node).admin.metadata
         // What was sent before that life ended, and was long on its way.
         let late = MetadataCommand(.registerBroker(old, clusterID: "simulated-cluster-0001"))
-        let answer = try cluster.perform { _ in try await metadata.write(late) }
-        guard case .brokerEpoch = answer else { throw answer.problem }
+        let response = try cluster.perform { _ in try await metadata.write(late) }
+        guard case .brokerEpoch = response else { throw response.failure }
         _ = cluster.simulation.run(for: .seconds(20))
         for machine in cluster.up {
             let known = try #require(machine.image.broker(2))

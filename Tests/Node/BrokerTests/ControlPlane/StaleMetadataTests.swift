@@ -17,7 +17,7 @@ import Testing
 
     init() throws {
         let cluster = try AuthorizedCluster(3, seed: 1).cluster
-        let controller = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         self.cluster = cluster
         leader = cluster.machine(controller)
         follower = try #require(cluster.machines.first { $0.id != controller })

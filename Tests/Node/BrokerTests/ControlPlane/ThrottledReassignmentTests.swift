@@ -50,13 +50,13 @@ import Testing
         )
         try #require(listed.errorCode == 0)
         for broker in 1...3 {
-            let answer = try ConfigRequestTests.change(
+            let response = try ConfigRequestTests.change(
                 ["\(side).replication.throttled.rate": rate.map { "\($0)" }],
                 of: 4,
                 "\(broker)",
                 in: cluster
             )
-            try #require(answer.errorCode == 0)
+            try #require(response.errorCode == 0)
         }
     }
 

@@ -67,7 +67,7 @@ import Testing
         try Self.restart(machine, with: .newest)
         #expect(machine.image.featureLevel == .newest)
         #expect(Self.properties(of: machine).contains("version=2"))
-        let refusal = #expect(throws: NodeProblem.self) {
+        let refusal = #expect(throws: NodeError.self) {
             try Self.restart(machine, with: .initial)
         }
         #expect(refusal?.description.hasPrefix("feature level 4 is finalized, but node 1") == true)
@@ -112,27 +112,27 @@ import Testing
         let late = cluster.machine(5)
         late.support(.initial)
         late.start()
-        let refusal = #expect(throws: NodeProblem.self) { try late.waitReady() }
+        let refusal = #expect(throws: NodeError.self) { try late.waitReady() }
         #expect(refusal?.description.contains("node 5 supports only 1") == true)
         #expect(cluster.machine(1).image.broker(5) == nil)
     }
 
     @Test func `a node that is added below the finalized level is refused at once`() throws {
         let cluster = try NodeCluster(4, seed: 9, starts: false)
-        let (founders, added) = (cluster.machines.prefix(3), cluster.machine(4))
-        for machine in founders {
+        let (initialVoters, added) = (cluster.machines.prefix(3), cluster.machine(4))
+        for machine in initialVoters {
             machine.configure(nodes: 3)
             machine.start()
         }
-        for machine in founders { try machine.waitReady() }
-        for machine in founders {
+        for machine in initialVoters { try machine.waitReady() }
+        for machine in initialVoters {
             machine.configure(nodes: 4)
             try Self.restart(machine, with: .newest)
         }
         added.support(.initial)
         added.start()
-        try cluster.eventually("it is refused", seconds: 10) { added.problem != nil }
-        #expect(added.problem.map { "\($0)" }?.contains("node 4 supports only 1") == true)
+        try cluster.eventually("it is refused", seconds: 10) { added.failure != nil }
+        #expect(added.failure.map { "\($0)" }?.contains("node 4 supports only 1") == true)
     }
 
     @Test func `the level survives a log that begins with a snapshot`() throws {

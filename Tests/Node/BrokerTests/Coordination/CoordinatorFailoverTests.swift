@@ -46,7 +46,9 @@ import Testing
         let reply = try Self.request(node) { coordinator, token, now in
             coordinator.join(request, client, token: token, now: now)
         }
-        guard case .join(let response) = reply else { throw PartitionProblem.unreadable(.none, 0) }
+        guard case .join(let response) = reply else {
+            throw PartitionClusterError.unreadable(.none, 0)
+        }
         return response
     }
 
@@ -119,7 +121,9 @@ import Testing
         let reply = try Self.request(leader) { coordinator, token, now in
             coordinator.sync(request, token: token, now: now)
         }
-        guard case .sync(let response) = reply else { throw PartitionProblem.unreadable(.none, 0) }
+        guard case .sync(let response) = reply else {
+            throw PartitionClusterError.unreadable(.none, 0)
+        }
         #expect(response.errorCode == 0)
         return (joined.memberId, joined.generationId)
     }
@@ -176,19 +180,19 @@ import Testing
         let coordinators = try #require(leader.coordinators)
         let loop = try #require(leader.shard?.loop)
         let second = try Self.joinID(leader)
-        let answer = Box<GroupReply?>()
+        let reply = Box<GroupReply?>()
         Task(executorPreference: loop) {
             let request = Self.joinRequest(second, session: 30_000, rebalance: 60_000)
             let client = GroupClient(clientID: "c", host: "/h", version: 5)
-            answer.value = await coordinators.request(partition: 0) { coordinator, token, now in
+            reply.value = await coordinators.request(partition: 0) { coordinator, token, now in
                 coordinator.join(request, client, token: token, now: now)
             }
         }
         cluster.run(100)
-        #expect(answer.value == nil)
+        #expect(reply.value == nil)
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
-        cluster.run(10_000) { answer.value != nil }
-        guard case .join(let response)? = answer.value ?? nil else {
+        cluster.run(10_000) { reply.value != nil }
+        guard case .join(let response)? = reply.value ?? nil else {
             Issue.record("no answer")
             return
         }

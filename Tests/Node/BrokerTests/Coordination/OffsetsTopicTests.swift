@@ -44,9 +44,9 @@ import Testing
         of group: String = "g",
         in cluster: NodeCluster
     ) throws -> Int64? {
-        let answer = try cluster.ask(question(partition, of: group), version: 5)
-        guard answer.errorCode == ErrorCode.none.rawValue else { return nil }
-        return answer.topics.first?.partitions.first?.committedOffset
+        let response = try cluster.ask(question(partition, of: group), version: 5)
+        guard response.errorCode == ErrorCode.none.rawValue else { return nil }
+        return response.topics.first?.partitions.first?.committedOffset
     }
 
     @Test(arguments: [false, true])
@@ -68,8 +68,8 @@ import Testing
         for number in 0...100 {
             // One that is written once, and after it a hundred of another.
             let request = Self.request(number == 0 ? 0 : 1, Int64(7 + number))
-            let answer = try cluster.ask(request, version: 6)
-            #expect(answer.topics.flatMap(\.partitions).map(\.errorCode) == [0])
+            let response = try cluster.ask(request, version: 6)
+            #expect(response.topics.flatMap(\.partitions).map(\.errorCode) == [0])
         }
         let machine = cluster.machine(1)
         // A stop writes the segments, retention comes by afterwards.
@@ -115,8 +115,8 @@ import Testing
         topic.partitions = [part]
         var request = ListOffsetsRequest()
         request.topics = [topic]
-        let answer = try cluster.ask(request, version: 5).topics.first?.partitions.first
-        return try #require(answer).offset
+        let response = try cluster.ask(request, version: 5).topics.first?.partitions.first
+        return try #require(response).offset
     }
 
     @Test func `offsets of a topic that was made again outlive the files of the first`() throws {
@@ -127,8 +127,8 @@ import Testing
         try cluster.createTopic("t", on: [[1]])
         try Self.findCoordinator(cluster)
         func commit(_ offset: Int64) throws {
-            let answer = try cluster.ask(Self.request(0, offset), version: 6)
-            #expect(answer.topics.flatMap(\.partitions).map(\.errorCode) == [0])
+            let response = try cluster.ask(Self.request(0, offset), version: 6)
+            #expect(response.topics.flatMap(\.partitions).map(\.errorCode) == [0])
         }
         try commit(7)
         #expect(try Self.committed(0, in: cluster) == 7)
@@ -156,11 +156,11 @@ import Testing
         defer { client.socket.close() }
         var last: Int64 = -1
         for offset in 0..<times {
-            let answer = try await client.call(
+            let response = try await client.call(
                 request(partition, offset, of: group, note: 10),
                 version: 6
             )
-            guard answer.topics.first?.partitions.first?.errorCode == 0 else { continue }
+            guard response.topics.first?.partitions.first?.errorCode == 0 else { continue }
             last = offset
         }
         return last
@@ -284,11 +284,11 @@ import Testing
             var codes: Set<Int16> = []
             for offset in 0..<9 as Range<Int64> {
                 for partition in places {
-                    let answer = try await client.call(
+                    let response = try await client.call(
                         Self.request(partition, offset, of: group, note: 0),
                         version: 6
                     )
-                    codes.formUnion(answer.topics.flatMap(\.partitions).map(\.errorCode))
+                    codes.formUnion(response.topics.flatMap(\.partitions).map(\.errorCode))
                 }
             }
             return codes
@@ -325,8 +325,8 @@ import Testing
                 var reader = ByteReader(try #require(try await client.receive()))
                 let header = OffsetFetchRequest.apiKey.responseHeaderVersion(for: 5)
                 _ = try ResponseHeader(from: &reader, version: header)
-                let answer = try OffsetFetchResponse(from: &reader, version: 5)
-                found += answer.topics.flatMap(\.partitions).map(\.committedOffset)
+                let response = try OffsetFetchResponse(from: &reader, version: 5)
+                found += response.topics.flatMap(\.partitions).map(\.committedOffset)
             }
             return found
         }

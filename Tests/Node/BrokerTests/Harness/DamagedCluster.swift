@@ -126,9 +126,9 @@ final class DamagedCluster {
     func fetch(_ offset: Int64, from node: Int32) throws -> (error: ErrorCode?, first: ByteSlice?) {
         let request = FetchRequest(Self.topic, 0, from: offset)
         let response = try nodes.ask(request, version: 11, of: self[node])
-        let answer = try #require(response.responses.first?.partitions.first)
-        let batch = answer.records?.joined().flatMap { try? RecordBatch.framed($0) }
-        return (ErrorCode(rawValue: answer.errorCode), try batch?.records().first?.value)
+        let reply = try #require(response.responses.first?.partitions.first)
+        let batch = reply.records?.joined().flatMap { try? RecordBatch.framed($0) }
+        return (ErrorCode(rawValue: reply.errorCode), try batch?.records().first?.value)
     }
 
     /// What a fetch of each offset begins with; an error leaves the value out.

@@ -194,7 +194,7 @@ final class NodeCluster: @unchecked Sendable {
     }
 
     /// What a node tells clients of topics.
-    func told(of names: [String], by machine: Machine) throws -> MetadataResponse {
+    func metadata(of names: [String], by machine: Machine) throws -> MetadataResponse {
         var request = MetadataRequest()
         request.topics = names.map { name in
             var topic = MetadataRequest.MetadataRequestTopic()
@@ -287,10 +287,10 @@ final class NodeCluster: @unchecked Sendable {
         repeat {
             let request = FetchRequest(topic, partition, from: Int64(values.count))
             let response = try ask(request, version: 11, of: machine)
-            let answer = try #require(response.responses.first?.partitions.first)
-            guard answer.errorCode == 0 else { return (values, -1) }
-            high = answer.highWatermark
-            var rest = try #require(answer.records?.joined())
+            let reply = try #require(response.responses.first?.partitions.first)
+            guard reply.errorCode == 0 else { return (values, -1) }
+            high = reply.highWatermark
+            var rest = try #require(reply.records?.joined())
             let before = values.count
             while !rest.isEmpty {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
@@ -314,7 +314,7 @@ final class Machine: @unchecked Sendable {
     private var settings: Node.Settings
     private(set) var platform: SimulatedPlatform?
     private(set) var node: Node?
-    private(set) var problem: (any Error)?
+    private(set) var failure: (any Error)?
     /// What happens to its disk before it starts the next time.
     var damage: ((SimulatedFileSystem) throws -> Void)?
 
@@ -408,7 +408,7 @@ final class Machine: @unchecked Sendable {
 
     func start() {
         if !disk.isOn { disk.powerOn() }
-        (node, problem) = (nil, nil)
+        (node, failure) = (nil, nil)
         let platform = SimulatedPlatform(
             simulation,
             host: "node\(id)",
@@ -416,16 +416,16 @@ final class Machine: @unchecked Sendable {
             loopCount: loopCount
         )
         self.platform = platform
-        do { try damage?(disk) } catch { problem = error }
+        do { try damage?(disk) } catch { failure = error }
         damage = nil
         Task(executorPreference: platform.loops[0]) { [self] in
-            do { node = try await Node.start(settings, on: platform) } catch { problem = error }
+            do { node = try await Node.start(settings, on: platform) } catch { failure = error }
         }
     }
 
     func waitReady() throws {
-        let done = simulation.run(for: .seconds(60)) { node != nil || problem != nil }
-        if let problem { throw problem }
+        let done = simulation.run(for: .seconds(60)) { node != nil || failure != nil }
+        if let failure { throw failure }
         try #require(done, "node \(id) does not come up")
     }
 
@@ -438,12 +438,12 @@ final class Machine: @unchecked Sendable {
         var isOver = false
         let over = Over { isOver = true }
         Task(executorPreference: loop) {
-            do { try await node.stop() } catch { self.problem = error }
+            do { try await node.stop() } catch { self.failure = error }
             over.take()
         }
         try #require(simulation.run(for: .seconds(60)) { isOver }, "node \(id) does not stop")
         end()
-        if let problem { throw problem }
+        if let failure { throw failure }
         return simulation.clock.monotonicNanoseconds - began
     }
 

@@ -69,9 +69,9 @@ final class NodeLoad: @unchecked Sendable {
         defer { client.socket.close() }
         let request = ProduceRequest(value, to: topic, partition)
         guard let response = try? await client.call(request, version: 9),
-            let answer = response.responses.first?.partitionResponses.first
+            let reply = response.responses.first?.partitionResponses.first
         else { return false }
-        let code = ErrorCode(rawValue: answer.errorCode) ?? .unknownServerError
+        let code = ErrorCode(rawValue: reply.errorCode) ?? .unknownServerError
         if code != .none { errors[code, default: 0] += 1 }
         return code == .none
     }

@@ -52,7 +52,7 @@ final class PartitionCluster: @unchecked Sendable {
         self.partition = partition
         let voters = (1...count).map { Int32($0) }
         for id in voters {
-            nodes.append(PartitionNode(id, in: self, beginning: .founder(voters: voters)))
+            nodes.append(PartitionNode(id, in: self, beginning: .initialVoter(voters: voters)))
         }
         for node in nodes { try node.turnOn() }
         for node in nodes { try node.beginPartition() }
@@ -65,7 +65,7 @@ final class PartitionCluster: @unchecked Sendable {
         let node = PartitionNode(
             Int32(nodes.count + 1),
             in: self,
-            beginning: .joiner(after: 0, index: 0)
+            beginning: .addedReplica(after: 0, index: 0)
         )
         nodes.append(node)
         try node.start()
@@ -130,7 +130,7 @@ final class PartitionNode: @unchecked Sendable {
     private(set) var snapshotLimits: SnapshotLimits?
     private var wal: GroupCommitWAL?
     private var recovered: RecoveredGroups?
-    private var lives: UInt64 = 0
+    private var incarnations: UInt64 = 0
     /// The WAL is gone when it starts the next time.
     var losesLog = false
     /// What happens to its disk before it starts the next time.
@@ -167,7 +167,7 @@ final class PartitionNode: @unchecked Sendable {
 
     func turnOn() throws {
         if !disk.isOn { disk.powerOn() }
-        lives += 1
+        incarnations += 1
         let platform = SimulatedPlatform(cluster.simulation, host: "node\(id)", files: disk)
         self.platform = platform
         (partition, startError) = (nil, nil)
@@ -211,7 +211,7 @@ final class PartitionNode: @unchecked Sendable {
         let dispatcher = RaftDispatcher(
             managers: [shard.manager],
             transport: transport,
-            incarnation: lives,
+            incarnation: incarnations,
             placement: { _ in 0 }
         )
         self.dispatcher = dispatcher
@@ -243,8 +243,8 @@ final class PartitionNode: @unchecked Sendable {
     private func takeRecovered() throws -> RecoveredGroup? {
         guard let recovered, recovered.has(PartitionCluster.group) else { return nil }
         var voters: [ReplicaID] = []
-        if case .founder(let founders) = beginning {
-            voters = founders.map { ReplicaID(UInt64($0)) }
+        if case .initialVoter(let initialVoters) = beginning {
+            voters = initialVoters.map { ReplicaID(UInt64($0)) }
         }
         return try recovered.storage(
             of: PartitionCluster.group,
@@ -429,7 +429,7 @@ final class PartitionNode: @unchecked Sendable {
         while offset < end {
             let outcome = try read(from: offset)
             guard outcome.error == .none, !outcome.records.isEmpty else {
-                throw PartitionProblem.unreadable(outcome.error, offset)
+                throw PartitionClusterError.unreadable(outcome.error, offset)
             }
             let joined = outcome.records.joined()
             var rest = try #require(joined)
@@ -469,7 +469,7 @@ final class PartitionNode: @unchecked Sendable {
     func flush() throws { try on { await $0.flushAll() } }
 }
 
-enum PartitionProblem: Error {
+enum PartitionClusterError: Error {
     case unreadable(ErrorCode, Int64)
 }
 

@@ -15,7 +15,7 @@ final class PartitionWire: @unchecked Sendable {
     private let simulation: Simulation
     private var generator: SeededGenerator
     private var ends: [ReplicaID: RaftDispatcher] = [:]
-    private var lives: [ReplicaID: Int] = [:]
+    private var incarnations: [ReplicaID: Int] = [:]
     private var cut: Set<Link> = []
     private var lastArrival: [Link: [PeerFrame.Stream: Int64]] = [:]
     private(set) var snapshotBytes = 0
@@ -29,12 +29,12 @@ final class PartitionWire: @unchecked Sendable {
 
     func connect(_ id: ReplicaID, _ dispatcher: RaftDispatcher) {
         ends[id] = dispatcher
-        lives[id, default: 0] += 1
+        incarnations[id, default: 0] += 1
     }
 
     func disconnect(_ id: ReplicaID) {
         ends[id] = nil
-        lives[id, default: 0] += 1
+        incarnations[id, default: 0] += 1
     }
 
     func isolate(_ id: ReplicaID, from others: [ReplicaID]) {
@@ -58,10 +58,10 @@ final class PartitionWire: @unchecked Sendable {
         var arrival = now + 20_000 + Int64(generator.below(300_000))
         arrival = max(arrival, lastArrival[link]?[frame.stream] ?? 0)
         lastArrival[link, default: [:]][frame.stream] = arrival
-        let life = lives[to]
+        let incarnation = incarnations[to]
         let arrived = frame
         simulation.after(arrival - now) { [self] in
-            guard life == lives[to], !cut.contains(link) else { return }
+            guard incarnation == incarnations[to], !cut.contains(link) else { return }
             ends[to]?.received(arrived, from: from)
         }
     }

@@ -109,9 +109,9 @@ extension TieredCluster {
         var (found, next): ([String], Int64) = ([], start)
         try wait("\(topic)-\(index) is read to its end") {
             let request = FetchRequest(topic, index, from: next)
-            let answer = try nodes.ask(request, version: 11, of: self[leader(topic, index)])
+            let response = try nodes.ask(request, version: 11, of: self[leader(topic, index)])
                 .responses[0].partitions[0]
-            var rest = answer.records?.joined() ?? ByteSlice()
+            var rest = response.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
                 try #require(batch.baseOffset.rawValue == next)
                 (rest, next) = (rest.dropFirst(batch.bytes.count), batch.nextOffset.rawValue)
@@ -119,7 +119,7 @@ extension TieredCluster {
                     try TransactionMarker(batch).map { ["\($0.outcome)"] }
                     ?? batch.records().compactMap(\.value).map(Self.text)
             }
-            return answer.errorCode == 0 && next == answer.highWatermark
+            return response.errorCode == 0 && next == response.highWatermark
         }
         return found
     }

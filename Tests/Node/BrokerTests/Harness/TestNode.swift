@@ -136,11 +136,11 @@ final class TestClient: @unchecked Sendable {
         let storage = ByteStorage(capacity: max(count, 1))
         var done = 0
         while done < count {
-            let room = UnsafeMutableRawBufferPointer(
+            let freeSpace = UnsafeMutableRawBufferPointer(
                 start: storage.start + done,
                 count: count - done
             )
-            let n = try await socket.read(into: room)
+            let n = try await socket.read(into: freeSpace)
             if n == 0 { return nil }
             done += n
         }
@@ -189,9 +189,9 @@ extension TestClient {
     {
         let request = ProduceRequest(value, to: topic, partition)
         let response = try await call(request, version: 9)
-        let answer = try #require(response.responses.first?.partitionResponses.first)
-        #expect(answer.errorCode == 0)
-        return answer.baseOffset
+        let reply = try #require(response.responses.first?.partitionResponses.first)
+        #expect(reply.errorCode == 0)
+        return reply.baseOffset
     }
 
     private static func pause() async {
@@ -201,19 +201,19 @@ extension TestClient {
     /// All values of a partition, from its beginning; `nil` when it cannot be read.
     func values(of topic: String, _ partition: Int32 = 0) async throws -> [ByteSlice]? {
         var values: [ByteSlice] = []
-        var patience = 1_000
+        var timeout = 1_000
         while true {
             let request = FetchRequest(topic, partition, from: Int64(values.count))
             let response = try await call(request, version: 11)
-            let answer = try #require(response.responses.first?.partitions.first)
+            let reply = try #require(response.responses.first?.partitions.first)
             // A partition that has just been started takes a moment to lead, as clients know.
-            if answer.errorCode == ErrorCode.notLeaderOrFollower.rawValue, patience > 0 {
-                patience -= 1
+            if reply.errorCode == ErrorCode.notLeaderOrFollower.rawValue, timeout > 0 {
+                timeout -= 1
                 await Self.pause()
                 continue
             }
-            guard answer.errorCode == 0 else { return nil }
-            var rest = try #require(answer.records?.joined())
+            guard reply.errorCode == 0 else { return nil }
+            var rest = try #require(reply.records?.joined())
             while !rest.isEmpty {
                 let length = Int(rest.loadBigEndian(at: 8) as Int32) + 12
                 guard length <= rest.count else { break }
@@ -221,7 +221,7 @@ extension TestClient {
                 values += try batch.records().compactMap(\.value)
                 rest = rest.dropFirst(length)
             }
-            if values.count >= Int(answer.highWatermark) { return values }
+            if values.count >= Int(reply.highWatermark) { return values }
         }
     }
 }

@@ -86,13 +86,13 @@ extension MatrixRow {
         MatrixRow(
             1...2,
             needs: [.group(.read), .topic(.read)],
-            answers: [.unknownTopicOrPartition],
+            responses: [.unknownTopicOrPartition],
             ShareFetchRequest()
         ) { request, scene, _ in request = .init(opening: scene.group, topics: [scene.topicID]) },
         MatrixRow(
             1...2,
             needs: [.group(.read), .topic(.read)],
-            answers: [.unknownTopicOrPartition],
+            responses: [.unknownTopicOrPartition],
             ShareAcknowledgeRequest()
         ) { request, scene, _ in
             let opening = ShareFetchRequest(opening: scene.group, topics: [scene.topicID])
@@ -242,26 +242,29 @@ extension MatrixRow {
         MatrixRow(
             0...9,
             needs: [.group(.read)],
-            answers: [.invalidSessionTimeout],
+            responses: [.invalidSessionTimeout],
             JoinGroupRequest()
         ) { request, scene, _ in
             (request.groupId, request.protocolType) = (scene.group, "consumer")
             request.protocols = one(.init()) { $0.name = "range" }
         },
-        MatrixRow(0...5, needs: [.group(.read)], answers: [.unknownMemberId], SyncGroupRequest()) {
+        MatrixRow(0...5, needs: [.group(.read)], responses: [.unknownMemberId], SyncGroupRequest())
+        {
             request,
             scene,
             version in
             (request.groupId, request.memberId) = (scene.group, "m")
             if version >= 5 { (request.protocolType, request.protocolName) = ("consumer", "range") }
         },
-        MatrixRow(0...4, needs: [.group(.read)], answers: [.unknownMemberId], HeartbeatRequest()) {
+        MatrixRow(0...4, needs: [.group(.read)], responses: [.unknownMemberId], HeartbeatRequest())
+        {
             request,
             scene,
             _ in
             (request.groupId, request.memberId) = (scene.group, "m")
         },
-        MatrixRow(0...5, needs: [.group(.read)], answers: [.unknownMemberId], LeaveGroupRequest()) {
+        MatrixRow(0...5, needs: [.group(.read)], responses: [.unknownMemberId], LeaveGroupRequest())
+        {
             request,
             scene,
             version in
@@ -501,7 +504,7 @@ extension MatrixRow {
         },
         MatrixRow(0...2, needs: [], DescribeClusterRequest()),
         MatrixRow(0...0, needs: [], GetTelemetrySubscriptionsRequest()),
-        MatrixRow(0...0, needs: [], answers: [.invalidRequest], PushTelemetryRequest()),
+        MatrixRow(0...0, needs: [], responses: [.invalidRequest], PushTelemetryRequest()),
         MatrixRow(1...2, needs: [.toList(.cluster)], DescribeLogDirsRequest()) {
             request,
             scene,
@@ -512,7 +515,7 @@ extension MatrixRow {
         MatrixRow(
             1...2,
             needs: [.cluster(.alter)],
-            answers: [.logDirNotFound],
+            responses: [.logDirNotFound],
             AlterReplicaLogDirsRequest()
         ) { request, scene, _ in
             request.dirs = one(.init()) {
@@ -522,7 +525,7 @@ extension MatrixRow {
         MatrixRow(
             0...0,
             needs: [.cluster(.alter)],
-            answers: [.brokerIdNotRegistered],
+            responses: [.brokerIdNotRegistered],
             UnregisterBrokerRequest()
         ),
         MatrixRow(0...2, needs: [.cluster(.describe)], DescribeQuorumRequest()) { request, _, _ in
@@ -533,7 +536,7 @@ extension MatrixRow {
         MatrixRow(
             0...2,
             needs: [.cluster(.alter)],
-            answers: [.electionNotNeeded],
+            responses: [.electionNotNeeded],
             ElectLeadersRequest()
         ) { request, scene, _ in
             request.topicPartitions = one(.init()) {

@@ -118,7 +118,7 @@ struct MatrixRow: Sendable {
         _ versions: ClosedRange<Int16>,
         needs: [Need],
         effect: Effect = .nothing,
-        answers expected: Set<ErrorCode> = [],
+        responses expected: Set<ErrorCode> = [],
         prepare: @escaping @Sendable (MatrixScene) throws -> Void = { _ in },
         _ empty: R,
         _ fill: @escaping @Sendable (inout R, MatrixScene, Int16) -> Void = { _, _, _ in }

@@ -39,18 +39,18 @@ import Testing
 
     @Test func `a listed broker is the controller while the metadata elects its leader`() throws {
         let cluster = try NodeCluster(seed: 1)
-        let old = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let old = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let asked = try #require(cluster.machines.first { $0.id != old })
         let metadata = try #require(asked.node).admin.metadata
         // It loses the leader, and still hears a majority.
         cluster.simulation.network.partition("node\(old)", "node\(asked.id)")
         _ = cluster.simulation.run(for: .seconds(10))
         try #require(try cluster.perform { _ in await metadata.leader } == nil)
-        #expect(try cluster.told(of: [], by: asked).controllerId == asked.id)
+        #expect(try cluster.metadata(of: [], by: asked).controllerId == asked.id)
 
         for other in cluster.machines where other.id != asked.id { other.kill() }
         _ = cluster.simulation.run(for: .seconds(10))
-        let alone = try cluster.told(of: [], by: asked)
+        let alone = try cluster.metadata(of: [], by: asked)
         #expect(alone.controllerId == -1 && alone.brokers.contains { $0.nodeId == asked.id })
     }
 }

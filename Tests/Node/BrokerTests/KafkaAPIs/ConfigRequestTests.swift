@@ -143,7 +143,7 @@ import Testing
     @Test(arguments: [1, 3]) func `throttles that nobody set are deleted`(brokers: Int) throws {
         let cluster = try NodeCluster(brokers, seed: 47)
         for broker in 1...brokers {
-            let answer = try Self.change(
+            let response = try Self.change(
                 [
                     "leader.replication.throttled.rate": nil,
                     "follower.replication.throttled.rate": nil,
@@ -153,7 +153,7 @@ import Testing
                 "\(broker)",
                 in: cluster
             )
-            #expect(answer.errorCode == 0)
+            #expect(response.errorCode == 0)
         }
     }
 

@@ -63,7 +63,7 @@ import Testing
         #expect(
             Self.codes(response) == [ErrorCode.none, .electionNotNeeded, unknown, unknown, unknown]
         )
-        #expect(try cluster.told(of: ["t"], by: asked).topics[0].partitions[0].leaderId == 1)
+        #expect(try cluster.metadata(of: ["t"], by: asked).topics[0].partitions[0].leaderId == 1)
         let produce = ProduceRequest(ByteSlice("x"), to: "t", 0)
         let produced = try cluster.ask(produce, version: 9, of: cluster.machine(1))
         #expect(produced.responses[0].partitionResponses[0].errorCode == 0)
@@ -113,7 +113,7 @@ import Testing
             ]
         )
         _ = cluster.simulation.run(for: .seconds(5))
-        let pair = try cluster.told(of: ["pair"], by: cluster.up[0]).topics[0]
+        let pair = try cluster.metadata(of: ["pair"], by: cluster.up[0]).topics[0]
         #expect(pair.partitions[0].leaderId == 2)
     }
 

@@ -27,8 +27,8 @@ import Testing
         // Ten of them are a little less than 1 MiB, eleven are more.
         let value = ByteSlice([UInt8](repeating: 1, count: 102_300))
         for _ in 0..<12 {
-            let answer = try cluster.ask(ProduceRequest(value, to: Self.topic, 0), version: 9)
-            #expect(answer.responses.first?.partitionResponses.first?.errorCode == 0)
+            let response = try cluster.ask(ProduceRequest(value, to: Self.topic, 0), version: 9)
+            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
         }
         if isInSegments {
             let machine = cluster.machine(1)

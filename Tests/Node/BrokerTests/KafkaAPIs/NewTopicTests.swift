@@ -17,20 +17,20 @@ import Testing
         seed: UInt64
     ) throws {
         let cluster = try NodeCluster(seed: seed)
-        let controller = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let others = cluster.machines.filter { $0.id != controller }
         let (asked, dead) = (others[0], others[1])
         dead.kill()
         // It is the only one that could lead, and the others do not miss it yet.
         try cluster.makeTopics(["t"], on: [[dead.id]], through: asked)
-        let early = try cluster.told(of: ["t"], by: asked).topics.flatMap(\.partitions)
+        let early = try cluster.metadata(of: ["t"], by: asked).topics.flatMap(\.partitions)
         #expect(early.map(\.leaderId) == [-1])
         #expect(early.map(\.leaderEpoch) == [-1])
         #expect(early.map(\.errorCode) == [ErrorCode.leaderNotAvailable.rawValue])
         try cluster.eventually("it is missed") {
             asked.image.broker(dead.id).map(\.isFenced) ?? false
         }
-        let late = try cluster.told(of: ["t"], by: asked).topics.flatMap(\.partitions)
+        let late = try cluster.metadata(of: ["t"], by: asked).topics.flatMap(\.partitions)
         #expect(late.map(\.leaderId) == [-1])
         #expect(late.map(\.errorCode) == [ErrorCode.leaderNotAvailable.rawValue])
     }
@@ -42,9 +42,9 @@ import Testing
             let name = "t\(number)"
             let replicas: [[Int32]] = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
             try cluster.makeTopics([name], on: replicas, through: asked)
-            let told = try cluster.told(of: [name], by: asked)
-            #expect(told.topics.flatMap(\.partitions).map(\.leaderId) == [1, 2, 3])
-            #expect(told.topics.flatMap(\.partitions).allSatisfy { $0.leaderEpoch > 0 })
+            let reported = try cluster.metadata(of: [name], by: asked)
+            #expect(reported.topics.flatMap(\.partitions).map(\.leaderId) == [1, 2, 3])
+            #expect(reported.topics.flatMap(\.partitions).allSatisfy { $0.leaderEpoch > 0 })
         }
     }
 
@@ -91,7 +91,7 @@ import Testing
     @Test(arguments: [1, 4, 6] as [UInt64])
     func `groups that are founded one after another campaign together`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed)
-        let controller = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let shards = try #require(cluster.machine(1).node).admin.shards
         let loop = cluster.clients.loops[0]
         let watcher = Task(executorPreference: loop) {
@@ -100,7 +100,7 @@ import Testing
                 await loop.sleep(nanoseconds: .milliseconds(1))
                 for (place, shard) in shards.enumerated() {
                     for (id, term) in await shard.readEach({ $0.replica.info.term })
-                    where term > WALRaftStorage.foundersBase.term && id.topic.hasPrefix("t") {
+                    where term > WALRaftStorage.bootstrapBase.term && id.topic.hasPrefix("t") {
                         let now = loop.clock.monotonicNanoseconds
                         campaigned[place][id] = campaigned[place][id] ?? now
                     }

@@ -47,7 +47,7 @@ import Testing
         return line.flatMap { $0.split(separator: " ").last }.flatMap { Int($0) } ?? -1
     }
 
-    private static func answers(
+    private static func responses(
         _ response: ProduceResponse
     ) -> [ProduceResponse.PartitionProduceResponse] {
         response.responses.flatMap(\.partitionResponses)
@@ -60,18 +60,18 @@ import Testing
         acks: Int16
     ) throws {
         let cluster = try Self.cluster()
-        let door = cluster.machine(1)
+        let proxy = cluster.machine(1)
         for number in 0..<5 as Range<Int64> {
             let request = Self.request(
                 (0..<3).map { ($0, .of("\($0) \(number)")) },
                 acks: acks
             )
-            let answers = Self.answers(try cluster.ask(request, version: 11, of: door))
-            #expect(answers.map(\.index) == [0, 1, 2])
-            #expect(answers.map(\.errorCode) == [0, 0, 0])
-            #expect(answers.map(\.baseOffset) == [number, number, number])
+            let responses = Self.responses(try cluster.ask(request, version: 11, of: proxy))
+            #expect(responses.map(\.index) == [0, 1, 2])
+            #expect(responses.map(\.errorCode) == [0, 0, 0])
+            #expect(responses.map(\.baseOffset) == [number, number, number])
         }
-        #expect(Self.proxied(door) == 10)
+        #expect(Self.proxied(proxy) == 10)
         #expect(Self.proxied(cluster.machine(2)) == 0)
         for partition in 0..<3 as Range<Int32> {
             let wanted = (0..<5).map { ByteSlice("\(partition) \($0)") }
@@ -83,7 +83,7 @@ import Testing
 
     @Test func `what metadata says stays true`() throws {
         let cluster = try Self.cluster()
-        let response = try cluster.told(of: [Self.topic], by: cluster.machine(1))
+        let response = try cluster.metadata(of: [Self.topic], by: cluster.machine(1))
         #expect(response.topics.flatMap(\.partitions).map(\.leaderId) == [1, 2, 3])
     }
 
@@ -110,8 +110,8 @@ import Testing
                 version: 11,
                 of: cluster.machine(1)
             )
-            #expect(Self.answers(direct)[0].errorCode != 0)
-            #expect(Self.answers(direct) == Self.answers(passed))
+            #expect(Self.responses(direct)[0].errorCode != 0)
+            #expect(Self.responses(direct) == Self.responses(passed))
         }
     }
 
@@ -121,10 +121,10 @@ import Testing
         cluster.machine(3).kill()
         _ = cluster.simulation.run(for: .seconds(10))
         let request = Self.request([(1, .of("lost"))], timeout: 1_000)
-        let answers = Self.answers(
+        let responses = Self.responses(
             try cluster.ask(request, version: 11, of: cluster.machine(1))
         )
-        #expect(answers.map(\.errorCode) == [ErrorCode.notLeaderOrFollower.rawValue])
+        #expect(responses.map(\.errorCode) == [ErrorCode.notLeaderOrFollower.rawValue])
     }
 
     @Test func `a leader that falls silent leaves the outcome open, and for the time given`() throws
@@ -134,11 +134,11 @@ import Testing
         let request = Self.request([(1, .of("under way"))], timeout: 100)
         network.partition("node1", "node2")
         let before = cluster.simulation.clock.monotonicNanoseconds
-        let answers = Self.answers(
+        let responses = Self.responses(
             try cluster.ask(request, version: 11, of: cluster.machine(1))
         )
         let took = cluster.simulation.clock.monotonicNanoseconds - before
-        #expect(answers.map(\.errorCode) == [ErrorCode.requestTimedOut.rawValue])
+        #expect(responses.map(\.errorCode) == [ErrorCode.requestTimedOut.rawValue])
         #expect(took < .milliseconds(500))
     }
 
@@ -160,8 +160,8 @@ import Testing
             try await client.send(good)
             // What is answered next is the next request.
             let second = Self.request([(2, .of("second"))])
-            let answer = Self.answers(try await client.call(second, version: 9))
-            #expect(answer.map(\.baseOffset) == [1])
+            let response = Self.responses(try await client.call(second, version: 9))
+            #expect(response.map(\.baseOffset) == [1])
             try await client.send(bad)
             return try await client.receive() == nil
         }
@@ -206,15 +206,15 @@ private final class IdempotentLoad: @unchecked Sendable {
     private static let window: Int32 = 4
 
     private unowned let cluster: NodeCluster
-    private let door: Machine
+    private let proxy: Machine
     private let topic: String
     private var done: [Int32: Int] = [:]
     private var running = 3
     private var isEnding = false
 
-    init(_ cluster: NodeCluster, through door: Machine, _ topic: String) {
+    init(_ cluster: NodeCluster, through proxy: Machine, _ topic: String) {
         self.cluster = cluster
-        self.door = door
+        self.proxy = proxy
         self.topic = topic
         let loop = cluster.clients.loops[0]
         for partition in 0..<3 as Range<Int32> {
@@ -240,7 +240,7 @@ private final class IdempotentLoad: @unchecked Sendable {
     private func run(_ partition: Int32, on loop: EventLoop) async {
         var next: Int32 = 0
         while !isEnding {
-            guard let client = try? await TestClient.open(door.address, on: loop) else { continue }
+            guard let client = try? await TestClient.open(proxy.address, on: loop) else { continue }
             while !isEnding {
                 guard let ended = try? await round(partition, from: next, client) else { break }
                 next += ended

@@ -14,13 +14,13 @@ import Testing
 @Suite struct ProxyWindowTests {
     /// Calls that are answered when a test says so.
     private final class ScriptedCalls: NodeCalls, @unchecked Sendable {
-        let heard: [Int32: UInt64] = [:]
+        let recorder: [Int32: UInt64] = [:]
         // Unchecked: the simulation runs on one thread.
         struct Asked {
             let node: Int32
             let request: ProduceRequest
-            let patience: Int64
-            let answer: UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
+            let timeout: Int64
+            let reply: UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
         }
 
         var waiting: [Asked] = []
@@ -36,24 +36,24 @@ import Testing
                 let request = try? ForwardedProduce.decodeRequest(bytes)
             else { throw .refused }
             order.append("\(node):\(request.topicData[0].name)")
-            let result = await withUnsafeContinuation { answer in
+            let result = await withUnsafeContinuation { reply in
                 waiting.append(
-                    Asked(node: node, request: request, patience: nanoseconds, answer: answer)
+                    Asked(node: node, request: request, timeout: nanoseconds, response: reply)
                 )
             }
             return try result.get()
         }
 
-        func answer(_ result: Result<ByteSlice, PeerCallError>? = nil) throws {
+        func respond(_ result: Result<ByteSlice, PeerCallError>? = nil) throws {
             let asked = waiting.removeFirst()
             var response = ProduceResponse()
             response.responses = asked.request.topicData.map { topic in
-                var answer = ProduceResponse.TopicProduceResponse()
-                answer.name = topic.name
-                return answer
+                var reply = ProduceResponse.TopicProduceResponse()
+                reply.name = topic.name
+                return reply
             }
             let encoded = try ForwardedProduce.encode(response)
-            asked.answer.resume(returning: result ?? .success(encoded))
+            asked.response.resume(returning: result ?? .success(encoded))
         }
     }
 
@@ -62,21 +62,21 @@ import Testing
         let calls = ScriptedCalls()
         let proxy: ProduceProxy
         let platform: SimulatedPlatform
-        private let silent: Heard
+        private let unresponsive: Recorder
 
-        private final class Heard: @unchecked Sendable {
+        private final class Recorder: @unchecked Sendable {
             // Unchecked: the simulation runs on one thread.
-            var isHeard = true
+            var isResponsive = true
         }
 
-        var isHeard: Bool {
-            get { silent.isHeard }
-            set { silent.isHeard = newValue }
+        var isResponsive: Bool {
+            get { unresponsive.isResponsive }
+            set { unresponsive.isResponsive = newValue }
         }
 
         init(calls count: Int = 2, bytes: Int = 20_000) {
-            let heard = Heard()
-            silent = heard
+            let recorder = Recorder()
+            unresponsive = recorder
             platform = SimulatedPlatform(simulation, host: "node1")
             var limits = ProduceProxy.Limits()
             (limits.calls, limits.bytes, limits.callBytes) = (count, bytes, 10_000)
@@ -85,7 +85,7 @@ import Testing
                 calls: calls,
                 metrics: ProxyMetrics(in: MetricsRegistry()),
                 limits: limits
-            ) { _ in heard.isHeard }
+            ) { _ in recorder.isResponsive }
         }
 
         deinit { platform.end() }
@@ -126,7 +126,7 @@ import Testing
     private static func code(_ box: Box<ProduceProxy.Outcome>) -> ErrorCode? {
         switch box.value {
         case nil: nil
-        case .answered: ErrorCode.none
+        case .responded: ErrorCode.none
         case .failed(let code, _): code
         }
     }
@@ -140,7 +140,7 @@ import Testing
         for number in 0..<7 {
             #expect(world.calls.waiting.count <= 3)
             #expect(!world.calls.waiting.isEmpty, "\(number)")
-            try world.calls.answer()
+            try world.calls.respond()
             world.settle()
         }
         #expect(world.calls.order == ["2:1", "2:2", "3:other", "2:3", "2:4", "2:5", "2:6"])
@@ -152,7 +152,7 @@ import Testing
         _ = (1...3).map { world.pass("\($0)", bytes: 9_000) }
         _ = world.pass("small")
         #expect(world.calls.order == ["2:1", "2:2"])
-        try world.calls.answer()
+        try world.calls.respond()
         world.settle()
         #expect(world.calls.order == ["2:1", "2:2", "2:3", "2:small"])
     }
@@ -165,11 +165,11 @@ import Testing
         world.run(100)
         world.settle()
         #expect(Self.code(short) == .requestTimedOut)
-        try world.calls.answer()
+        try world.calls.respond()
         world.settle()
         #expect(world.calls.order == ["2:first", "2:long"])
         // The wait was of its time.
-        #expect(world.calls.waiting[0].patience < .milliseconds(5_250 - 100))
+        #expect(world.calls.waiting[0].timeout < .milliseconds(5_250 - 100))
         #expect(Self.code(first) == ErrorCode.none && Self.code(long) == nil)
     }
 
@@ -178,8 +178,8 @@ import Testing
         let world = World(calls: 1)
         let first = world.pass("first")
         let waiting = (0..<3).map { world.pass("\($0)") }
-        world.isHeard = false
-        try world.calls.answer(.failure(.unreachable))
+        world.isResponsive = false
+        try world.calls.respond(.failure(.unreachable))
         world.settle()
         // It may have done what it was asked, and nothing else.
         #expect(Self.code(first) == .requestTimedOut)
@@ -196,12 +196,12 @@ import Testing
         ]
         for (error, code) in outcomes {
             let passed = world.pass("topic")
-            try world.calls.answer(.failure(error))
+            try world.calls.respond(.failure(error))
             world.settle()
             #expect(Self.code(passed) == code)
         }
         let garbled = world.pass("topic")
-        try world.calls.answer(.success(ByteSlice("no answer")))
+        try world.calls.respond(.success(ByteSlice("no answer")))
         world.settle()
         #expect(Self.code(garbled) == .requestTimedOut)
     }

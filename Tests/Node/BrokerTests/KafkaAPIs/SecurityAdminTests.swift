@@ -131,14 +131,14 @@ import Testing
 
     @Test func `without authorization the ACL APIs say so`() throws {
         let cluster = try cluster(1) { $0.broker.authorization.isEnabled = false }
-        let answers = [
+        let responses = [
             try describeAcls(cluster).errorCode,
             try cluster.ask(CreateAclsRequest(of: [Self.acl("a")]), version: 3).results[0]
                 .errorCode,
             try cluster.ask(DeleteAclsRequest(ofPrincipals: [nil]), version: 3).filterResults[0]
                 .errorCode,
         ]
-        #expect(codes(answers) == [.securityDisabled, .securityDisabled, .securityDisabled])
+        #expect(codes(responses) == [.securityDisabled, .securityDisabled, .securityDisabled])
         #expect(cluster.machine(1).image.acls.isEmpty)
     }
 

@@ -7,8 +7,8 @@ extension MatrixRow {
     private static let bobsAcl = AclBinding(.allow, Principal(user: "bob"), .read, on: .topic, "t")
 
     static let security: [MatrixRow] = [
-        MatrixRow(0...1, needs: [], answers: [.illegalSaslState], SaslHandshakeRequest()),
-        MatrixRow(0...2, needs: [], answers: [.illegalSaslState], SaslAuthenticateRequest()),
+        MatrixRow(0...1, needs: [], responses: [.illegalSaslState], SaslHandshakeRequest()),
+        MatrixRow(0...2, needs: [], responses: [.illegalSaslState], SaslAuthenticateRequest()),
         MatrixRow(1...3, needs: [.cluster(.describe)], DescribeAclsRequest()) { request, _, _ in
             (request.resourceTypeFilter, request.operation, request.permissionType) = (1, 1, 1)
         },

@@ -126,12 +126,12 @@ import Testing
         let asked = cluster.machine(1)
         cluster.machine(3).platform?.pause(for: .seconds(20))
         try cluster.eventually("3 is fenced") { asked.image.broker(3)?.isFenced == true }
-        let early = try cluster.told(of: ["u"], by: asked)
+        let early = try cluster.metadata(of: ["u"], by: asked)
         #expect(early.brokers.map(\.nodeId) == [1, 2, 3])
         #expect(early.topics.flatMap(\.partitions).map(\.leaderId) == [-1])
 
         _ = cluster.simulation.run(for: .seconds(5))
-        #expect(try cluster.told(of: ["u"], by: asked).brokers.map(\.nodeId) == [1, 2])
+        #expect(try cluster.metadata(of: ["u"], by: asked).brokers.map(\.nodeId) == [1, 2])
     }
 
     /// Version 0 cannot forbid the creation of topics.

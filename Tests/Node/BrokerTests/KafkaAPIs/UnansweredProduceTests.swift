@@ -12,7 +12,7 @@ import WriteAheadLog
 @testable import Partitions
 
 /// Producers that ask for no acknowledgement.
-@Suite struct UnansweredProduceTests {
+@Suite struct ProduceWithoutResponseTests {
     private static let place = TopicPartition(topic: "flood", partition: 0)
 
     /// Sends one request after the other, as fast as they are taken.
@@ -75,10 +75,10 @@ import WriteAheadLog
         // Beside those in progress the network and the connection's buffer hold 20 at most.
         #expect(most <= limit + 20)
         let last = ByteSlice("last")
-        let answer = try cluster.perform { _ in
+        let response = try cluster.perform { _ in
             try await client.call(ProduceRequest(last, to: Self.place.topic, 0), version: 9)
         }
-        let offset = answer.responses.first?.partitionResponses.first?.baseOffset
+        let offset = response.responses.first?.partitionResponses.first?.baseOffset
         #expect(offset == Int64(values.count))
         machine.disk.failure = nil
         #expect(try cluster.content(of: Self.place.topic, on: machine) == values + [last])

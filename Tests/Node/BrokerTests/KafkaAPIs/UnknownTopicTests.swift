@@ -20,7 +20,7 @@ import Testing
         try restart()
         let name = "__chronik_metadata"
         let refusal = [ErrorCode.invalidTopicException.rawValue]
-        #expect(try cluster.told(of: [name], by: machine).topics.map(\.errorCode) == refusal)
+        #expect(try cluster.metadata(of: [name], by: machine).topics.map(\.errorCode) == refusal)
         var topic = CreateTopicsRequest.CreatableTopic()
         topic.name = name
         topic.numPartitions = 1
@@ -36,8 +36,8 @@ import Testing
     @Test func `the topic of committed offsets is the same, whoever is first to name it`() throws {
         let cluster = try NodeCluster(1, seed: 42)
         let machine = cluster.machine(1)
-        let told = try cluster.told(of: ["__consumer_offsets"], by: machine)
-        #expect(told.topics.map(\.partitions.count) == [2])
+        let reported = try cluster.metadata(of: ["__consumer_offsets"], by: machine)
+        #expect(reported.topics.map(\.partitions.count) == [2])
         #expect(machine.topic("__consumer_offsets")?.configs["retention.ms"] == "-1")
     }
 

@@ -248,8 +248,12 @@ private struct Silence: RequestHandler {
         let gate = gate
         gate.release(2)
         let id = try await withClient { client in
-            let silent = try TestClient.frame(LeaveGroupRequest(), version: 0, correlationID: 1)
-            try await client.send(silent)
+            let unresponsive = try TestClient.frame(
+                LeaveGroupRequest(),
+                version: 0,
+                correlationID: 1
+            )
+            try await client.send(unresponsive)
             try await client.send(Self.commit(2))
             return try Self.open(try await client.receive()).id
         }
@@ -380,23 +384,23 @@ private struct Silence: RequestHandler {
             cut.prefix(cut.count - 1),
         ]
         for frame in frames {
-            let answer = try await withClient { client in
+            let response = try await withClient { client in
                 try await client.send(frame)
                 return try await client.receive()
             }
-            #expect(answer == nil)
+            #expect(response == nil)
         }
         #expect(gate.arrived.isEmpty)
     }
 
     @Test func `more connections than there may be are closed`() async throws {
-        let answer = try await withClient {
+        let response = try await withClient {
             $0.maxConnections = 0
         } _: { client in
             try? await client.send(Self.commit(1))
             return try? await client.receive()
         }
-        #expect(answer == .some(nil) || answer == nil)
+        #expect(response == .some(nil) || response == nil)
         #expect(gate.arrived.isEmpty)
     }
 }

@@ -42,7 +42,7 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
     private func read(
         _ pieces: [[UInt8]],
         limit: Int = limit
-    ) async -> (frames: [[UInt8]], problem: FrameProblem?) {
+    ) async -> (frames: [[UInt8]], failure: FrameLengthError?) {
         let reader = FrameReader(limit: limit)
         let socket = PiecedSocket(pieces)
         var frames: [[UInt8]] = []
@@ -50,7 +50,7 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
             while let frame = try await reader.next(from: socket) { frames.append(frame.array) }
             return (frames, nil)
         } catch {
-            return (frames, error as? FrameProblem)
+            return (frames, error as? FrameLengthError)
         }
     }
 
@@ -65,50 +65,50 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
         let pieces = stride(from: 0, to: stream.count, by: piece).map {
             Array(stream[$0..<min($0 + piece, stream.count)])
         }
-        let (frames, problem) = await read(pieces)
-        #expect(problem == nil)
+        let (frames, failure) = await read(pieces)
+        #expect(failure == nil)
         #expect(frames == sent.map { Array($0.dropFirst(4)) })
     }
 
     @Test func `an empty stream has no frames`() async {
-        let (frames, problem) = await read([])
-        #expect(frames.isEmpty && problem == nil)
+        let (frames, failure) = await read([])
+        #expect(frames.isEmpty && failure == nil)
     }
 
     @Test func `a stream that ends within a frame is cut short`() async {
         let whole = frame(40_000)
         for count in [1, 3, 4, 5, 100, 39_999, 40_003] {
-            let (frames, problem) = await read([frame(8), Array(whole[..<count])])
-            #expect(frames.count == 1 && problem == .cutShort)
+            let (frames, failure) = await read([frame(8), Array(whole[..<count])])
+            #expect(frames.count == 1 && failure == .cutShort)
         }
     }
 
     @Test(
         arguments: [
-            ([0, 0, 0, 0], FrameProblem.tooShort(0)), ([0, 0, 0, 7], .tooShort(7)),
+            ([0, 0, 0, 0], FrameLengthError.tooShort(0)), ([0, 0, 0, 7], .tooShort(7)),
             ([0xff, 0xff, 0xff, 0xff], .tooShort(-1)), ([0x80, 0, 0, 0], .tooShort(.min)),
             ([0x7f, 0xff, 0xff, 0xff], .tooLong(.max, limit: limit)),
             ([0, 0x10, 0, 1], .tooLong((1 << 20) + 1, limit: limit)),
             (Array("GET / HTTP/1.1\r\n".utf8), .http), (Array("POST /".utf8), .http),
             (Array("HEAD /".utf8), .http), (Array("PUT /".utf8), .http),
             ([0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3], .tls), ([0x16, 3, 3, 0], .tls),
-        ] as [([UInt8], FrameProblem)]
+        ] as [([UInt8], FrameLengthError)]
     )
     func `what is no frame is told for what it is`(
         _ bytes: [UInt8],
-        _ problem: FrameProblem
+        _ failure: FrameLengthError
     ) async {
         let found = await read([frame(8), bytes])
-        #expect(found.frames.count == 1 && found.problem == problem)
+        #expect(found.frames.count == 1 && found.failure == failure)
         let bytewise = await read(bytes.map { [$0] })
-        #expect(bytewise.problem == problem)
+        #expect(bytewise.failure == failure)
     }
 
     @Test func `the limit itself is allowed`() async {
-        let (frames, problem) = await read([frame(1_000)], limit: 1_000)
-        #expect(frames.count == 1 && problem == nil)
+        let (frames, failure) = await read([frame(1_000)], limit: 1_000)
+        #expect(frames.count == 1 && failure == nil)
         let over = await read([frame(1_001)], limit: 1_000)
-        #expect(over.problem == .tooLong(1_001, limit: 1_000))
+        #expect(over.failure == .tooLong(1_001, limit: 1_000))
     }
 
     @Test func `small frames that came together take one read, and no part of each other`()

@@ -102,7 +102,7 @@ import Testing
         defer { TestNode.remove(node.directory) }
         for (api, versions) in SupportedAPIs.versions where api != .apiVersions {
             for version in [-1, versions.upperBound + 1] {
-                let answer = try await node.client { client in
+                let response = try await node.client { client in
                     var writer = ByteWriter(capacity: 16)
                     writer.write(api.rawValue)
                     writer.write(version)
@@ -111,7 +111,7 @@ import Testing
                     try await client.send(writer.finishContiguous())
                     return try await client.receive()
                 }
-                #expect(answer == nil, "\(api) v\(version)")
+                #expect(response == nil, "\(api) v\(version)")
             }
         }
         try await node.stop()

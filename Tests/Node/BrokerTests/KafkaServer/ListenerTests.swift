@@ -194,8 +194,8 @@ import Testing
         let epoch = try #require(image.broker(2)).epoch
         let stale = MetadataCommand(.registerListeners(.init(id: 2, epoch: epoch - 1, [])))
         let metadata = try #require(cluster.machine(1).node).admin.metadata
-        let answer = try cluster.perform { _ in try await metadata.write(stale) }
-        #expect(answer.problem.code == .staleBrokerEpoch)
+        let response = try cluster.perform { _ in try await metadata.write(stale) }
+        #expect(response.failure.code == .staleBrokerEpoch)
     }
 
     @Test func `an address has one limit over all listeners, and others are not affected`() throws {

@@ -82,10 +82,10 @@ import Testing
 
     @Test func `what could not be enforced is refused`() throws {
         for value in [0, -1, 0.5, 1e-9, 1.5, .nan, .infinity, 1e19] {
-            #expect(throws: MetadataProblem.self) { try QuotaKey.producerByteRate.validate(value) }
+            #expect(throws: MetadataError.self) { try QuotaKey.producerByteRate.validate(value) }
         }
         try QuotaKey.requestPercentage.validate(0.5)
-        #expect(throws: MetadataProblem.self) {
+        #expect(throws: MetadataError.self) {
             try QuotaKey(validating: "mutation_rate")
         }
         let long = String(repeating: "x", count: QuotaEntity.maxNameBytes + 1)
@@ -95,7 +95,7 @@ import Testing
             [("user", "a"), ("user", nil)],
         ]
         for components in entities {
-            #expect(throws: MetadataProblem.self) { try QuotaEntity(validating: components) }
+            #expect(throws: MetadataError.self) { try QuotaEntity(validating: components) }
         }
     }
 }

@@ -161,11 +161,11 @@ import WriteAheadLog
         try rig.set(.producerByteRate, 10, of: Self.greedy)
         let request = ProduceRequest(Self.value, to: "t", 0)
         _ = try rig.call(request, as: "greedy")
-        let isAnswered = try rig.withClient { client in
+        let isCompleted = try rig.withClient { client in
             try await client.post(request, version: 9, as: "greedy")
             return (try? await client.receive()) != nil
         }
-        #expect(!isAnswered)
+        #expect(!isCompleted)
         #expect(try rig.records() == 1)
     }
 
@@ -175,14 +175,14 @@ import WriteAheadLog
         let request = ProduceRequest(Self.value, to: "t", 0)
         _ = try rig.call(request, as: "greedy")
         let budget = try #require(rig.machine.node).admin.shards[0].environment.budget
-        let isAnswered = try rig.withClient { client in
+        let isCompleted = try rig.withClient { client in
             try await client.post(request, version: 9, as: "greedy")
             await rig.loop.sleep(nanoseconds: .milliseconds(500))
             budget.add(1 << 30)
             defer { budget.add(-(1 << 30)) }
             return (try? await client.receive()) != nil
         }
-        #expect(!isAnswered)
+        #expect(!isCompleted)
         #expect(try rig.records() == 1)
     }
 

@@ -86,9 +86,9 @@ import WriteAheadLog
     func `stalled readers stay within the limit while others produce and consume`(
         requests: Int
     ) throws {
-        var patient = Self.everything
-        (patient.minBytes, patient.maxWaitMs) = (1, .max)
-        let clients = try stall(60, with: patient, times: requests)
+        var waiting = Self.everything
+        (waiting.minBytes, waiting.maxWaitMs) = (1, .max)
+        let clients = try stall(60, with: waiting, times: requests)
         // Each of the two loops may pass the limit by a batch.
         #expect(peak(seconds: 1) <= budget.responses.limit + 2 * 510_000)
         #expect(budget.responses.isFull && !budget.isExhausted)

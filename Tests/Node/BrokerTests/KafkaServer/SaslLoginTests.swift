@@ -138,11 +138,11 @@ import Testing
             try await client.send(ByteSlice([0, 18, 0, 99, 0, 0, 0, 1, 0xff, 0xff]))
             let refusal = try await client.receive()
             #expect(refusal?.loadBigEndian(at: 4) == ErrorCode.unsupportedVersion.rawValue)
-            var answered = 1
-            while answered < 9, (try? await client.call(ApiVersionsRequest(), version: 0)) != nil {
-                answered += 1
+            var responded = 1
+            while responded < 9, (try? await client.call(ApiVersionsRequest(), version: 0)) != nil {
+                responded += 1
             }
-            #expect(answered == 4)
+            #expect(responded == 4)
         }
     }
 

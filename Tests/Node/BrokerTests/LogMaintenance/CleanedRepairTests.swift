@@ -123,7 +123,7 @@ import Testing
     private struct Peers: NodeCalls {
         let bad: ByteSlice
         let good: ByteSlice
-        var heard: [Int32: UInt64] { [2: 1, 3: 1] }
+        var livePeers: [Int32: UInt64] { [2: 1, 3: 1] }
 
         func call(
             _ node: Int32,

@@ -50,7 +50,7 @@ import Testing
             let properties = stored.victim.disk.contents("/data/meta.properties")
             stored.victim.damage = { try Self.inflict(fault, on: target, $0) }
             if target == .properties {
-                let refusal = #expect(throws: DataDirectoryProblem.self) { try stored.restart() }
+                let refusal = #expect(throws: DataDirectoryError.self) { try stored.restart() }
                 #expect(refusal?.description.contains("replace the node") == true)
                 stored.victim.kill()
                 stored.victim.damage = { disk in

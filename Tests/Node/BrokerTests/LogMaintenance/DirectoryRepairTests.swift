@@ -140,7 +140,7 @@ private final class StoppedNode {
 
     private func expectRecords(allBut losses: [Loss], _ comment: Comment) throws {
         let admin = try #require(machine.node).admin
-        #expect(try cluster.perform { _ in await admin.health() }.problems == [], comment)
+        #expect(try cluster.perform { _ in await admin.health() }.issues == [], comment)
         for id in [Self.t0, Self.t1] {
             let values = acknowledged[id] ?? []
             let next = try produce(ByteSlice([255]), to: id)
@@ -440,7 +440,7 @@ private final class StoppedNode {
             let isCommitted = node.run { $0.exists("/data/repair-journal") }
             if isCommitted {
                 node.machine.start()
-                #expect(throws: DataDirectoryProblem.self) { try node.machine.waitReady() }
+                #expect(throws: DataDirectoryError.self) { try node.machine.waitReady() }
                 node.machine.kill()
                 refusals += 1
             }

@@ -47,7 +47,7 @@ import Testing
 
     private func health(_ cluster: TieredCluster) throws -> String {
         let admin = try #require(cluster[1].node).admin
-        return "\(try cluster.nodes.perform { _ in await admin.health() }.problems)"
+        return "\(try cluster.nodes.perform { _ in await admin.health() }.issues)"
     }
 
     /// With 100 records that are in segments and in a point.
@@ -75,7 +75,7 @@ import Testing
             cluster.store.objects[key] = truncates ? start : nil
         }
         let point = try take(cluster, through: 2)
-        #expect(try verify(point.id, in: cluster).flatMap(\.problems) == [])
+        #expect(try verify(point.id, in: cluster).flatMap(\.issues) == [])
         #expect(try cluster.uploaded() == cluster.produced())
         #expect(try health(cluster) == "[]")
     }
@@ -119,7 +119,7 @@ import Testing
         let point = try take(cluster)
         cluster.store.objects[try keys(cluster)[0]] = nil
         cluster.store.condition = .full
-        #expect(try verify(point.id, in: cluster).flatMap(\.problems).count == 1)
+        #expect(try verify(point.id, in: cluster).flatMap(\.issues).count == 1)
         try cluster.alter("orders", ["local.retention.ms": "1"])
         cluster.run(seconds: 15)
         #expect(try cluster.on(1) { $0.log.localStartOffset } == .zero)
@@ -142,8 +142,8 @@ import Testing
         let steps = try verify(point.id, in: cluster)
         cluster.store.condition = .healthy
         #expect(steps.count > 1 && steps.map(\.byteCount).reduce(0, +) == point.byteCount)
-        #expect(steps.flatMap(\.problems).flatMap(\.records).map(\.offsets.lowerBound) == [0])
-        #expect(try verify(take(cluster).id, in: cluster).flatMap(\.problems) == [])
+        #expect(steps.flatMap(\.issues).flatMap(\.records).map(\.offsets.lowerBound) == [0])
+        #expect(try verify(take(cluster).id, in: cluster).flatMap(\.issues) == [])
     }
 
     @Test(arguments: [[3], [2, 3]] as [[Int32]])

@@ -116,14 +116,14 @@ import Testing
         try cluster.produce(100, bytes: 60_000)
         try cluster.flush()
         try cluster.flip(99, on: 1)
-        var lives = 0
-        while try cluster.damage(1).isEmpty, lives < 20 {
+        var incarnations = 0
+        while try cluster.damage(1).isEmpty, incarnations < 20 {
             try cluster.restart()
             cluster.run(seconds: 12)
             #expect(cluster.counter(1, \.scrubbedBytes) < 5 << 20)
-            lives += 1
+            incarnations += 1
         }
-        #expect((2..<20).contains(lives))
+        #expect((2..<20).contains(incarnations))
     }
 
     @Test func `a damaged progress file only schedules a new pass`() throws {

@@ -8,7 +8,7 @@ import Testing
         let budget = MemoryBudget(limit: 4_000)
         budget.add(3_000)
         #expect(budget.isExhausted)
-        async let waited: Void = budget.waitForRoom()
+        async let waited: Void = budget.waitForCapacity()
         budget.add(-1)
         await waited
         #expect(!budget.isExhausted)
@@ -17,7 +17,7 @@ import Testing
     @Test func `nobody waits for memory that cannot be given back`() async {
         let budget = MemoryBudget(limit: 4_000)
         budget.add(3_000)
-        async let waited: Void = budget.waitForRoom()
+        async let waited: Void = budget.waitForCapacity()
         budget.setStuck(true)
         await waited
         #expect(!budget.isExhausted)

@@ -61,7 +61,7 @@ import Testing
         files.damage("/data/meta.properties") { bytes in
             bytes = Array(String(decoding: bytes, as: UTF8.self).utf8.dropLast(3)) + [0x0A]
         }
-        #expect(throws: DataDirectoryProblem.self) { try open() }
+        #expect(throws: DataDirectoryError.self) { try open() }
     }
 
     @Test func `no flipped bit and no cut passes for other properties`() throws {
@@ -95,7 +95,7 @@ import Testing
         #expect {
             try open()
         } throws: { error in
-            (error as? DataDirectoryProblem)?.description.contains("replace the node") == true
+            (error as? DataDirectoryError)?.description.contains("replace the node") == true
         }
     }
 
@@ -103,7 +103,7 @@ import Testing
         try files.createDirectory("/data/__cluster_metadata-0")
         let meta = "version=1\ncluster.id=abc\nnode.id=1\n"
         try files.replaceAtomically("/data/meta.properties", with: ByteSlice(meta))
-        #expect(throws: DataDirectoryProblem.self) { try open() }
+        #expect(throws: DataDirectoryError.self) { try open() }
         #expect(files.contents("/data/meta.properties") == Array(meta.utf8))
     }
 
@@ -114,7 +114,7 @@ import Testing
     }
 
     private func refusal() -> String? {
-        do { _ = try open(ids: []) } catch { return (error as? DataDirectoryProblem)?.description }
+        do { _ = try open(ids: []) } catch { return (error as? DataDirectoryError)?.description }
         return nil
     }
 

@@ -19,7 +19,7 @@ import Testing
 
     @Test func `with room nobody waits`() async {
         budget.add(99)
-        await budget.waitForRoom()
+        await budget.waitForCapacity()
     }
 
     @Test func `whoever waits goes on once there is room`() async {
@@ -30,7 +30,7 @@ import Testing
             for _ in 0..<10 {
                 group.addTask(executorPreference: loop) {
                     begun.increment()
-                    await budget.waitForRoom()
+                    await budget.waitForCapacity()
                     passed.increment()
                 }
             }
@@ -51,7 +51,7 @@ import Testing
             for _ in 0..<8 {
                 group.addTask {
                     for _ in 0..<500 {
-                        await budget.waitForRoom()
+                        await budget.waitForCapacity()
                         budget.add(40)
                         budget.add(-40)
                     }

@@ -11,7 +11,7 @@ struct FieldFilterTests {
         }
     }
 
-    private func problem(_ text: String) -> String {
+    private func failure(_ text: String) -> String {
         do {
             _ = try FieldFilter(text)
             return ""
@@ -91,7 +91,7 @@ struct FieldFilterTests {
             ("key matches [", "13: the pattern is not"), ("value.a b = 1", "9: expected one of"),
         ]
         for (text, expected) in cases {
-            #expect(problem(text).contains("at character \(expected)"), "\(problem(text))")
+            #expect(failure(text).contains("at character \(expected)"), "\(failure(text))")
         }
     }
 
@@ -102,10 +102,10 @@ struct FieldFilterTests {
         func joined(_ count: Int, _ condition: String) -> String {
             Array(repeating: condition, count: count).joined(separator: " or ")
         }
-        #expect(problem(nested(16)).isEmpty)
-        #expect(problem(nested(17)).contains("more than 16 levels"))
-        #expect(problem(joined(32, "key = a")).isEmpty)
-        #expect(problem(joined(33, "key = a")).contains("more than 32 conditions"))
-        #expect(problem(joined(5, "key matches a")).contains("more than 4 patterns"))
+        #expect(failure(nested(16)).isEmpty)
+        #expect(failure(nested(17)).contains("more than 16 levels"))
+        #expect(failure(joined(32, "key = a")).isEmpty)
+        #expect(failure(joined(33, "key = a")).contains("more than 32 conditions"))
+        #expect(failure(joined(5, "key matches a")).contains("more than 4 patterns"))
     }
 }

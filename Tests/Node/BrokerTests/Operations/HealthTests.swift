@@ -15,7 +15,7 @@ import Testing
 
 /// Every node's health shows a partition that cannot serve, with or without a replica of it.
 @Suite struct HealthTests {
-    private static let leaderless = ClusterHealth.Problem.leaderless(topic: "t", partition: 0)
+    private static let leaderless = ClusterHealth.Issue.leaderless(topic: "t", partition: 0)
 
     private func health(_ cluster: NodeCluster, _ machine: Machine) -> ClusterHealth? {
         guard let admin = machine.node?.admin else { return nil }
@@ -47,9 +47,9 @@ import Testing
         let cluster = try makeCluster(seed: 77, replicas: [1, 2])
         let node = try #require(cluster.machine(3).node)
         let conditions = node.admin.shards[0].environment.conditions
-        let shown = ClusterHealth.Problem.condition(node: 3, kind: "odd", message: "m")
+        let shown = ClusterHealth.Issue.condition(node: 3, kind: "odd", message: "m")
         conditions.set("a", to: NodeCondition(severity: .error, kind: "odd", message: "m"))
-        try waitForAll(cluster, "it is a problem") { $0.problems == [shown] }
+        try waitForAll(cluster, "it is a problem") { $0.issues == [shown] }
         #expect(
             node.metrics.prometheusText().contains(
                 #"chronik_node_conditions{kind="odd",severity="error"} 1"#
@@ -72,13 +72,13 @@ import Testing
         let cluster = try makeCluster(seed: 78, replicas: [1])
         cluster.machine(3).kill()
         #expect(try cluster.reassign("t", to: [1, 3]) == ErrorCode.none)
-        let metadata = ClusterHealth.Problem.underReplicated(
+        let metadata = ClusterHealth.Issue.underReplicated(
             topic: "__chronik_metadata",
             partition: 0,
             missing: [3]
         )
         try waitForAll(cluster, "only the node is missed") {
-            $0.problems == [.nodeDown(3), metadata]
+            $0.issues == [.nodeDown(3), metadata]
         }
         #expect(cluster.machine(1).partition("t")?.assignment.adding == [3])
     }
@@ -96,12 +96,12 @@ import Testing
         try third.waitReady()
         _ = cluster.simulation.run(for: .seconds(5))
         for machine in cluster.machines {
-            #expect(try #require(health(cluster, machine)).problems.contains(Self.leaderless))
+            #expect(try #require(health(cluster, machine)).issues.contains(Self.leaderless))
             // Without reports, as among nodes of release 0.1.0.
             let admin = try #require(machine.node).admin
             let alone = try cluster.perform { _ in
                 let readings = await admin.cluster.readings()
-                return await admin.cluster.view().problems(readings)
+                return await admin.cluster.view().issues(readings)
             }
             #expect(alone.contains(Self.leaderless))
         }
@@ -110,7 +110,7 @@ import Testing
     @Test func `a partition with too few voters is leaderless until they are back`() throws {
         let cluster = try makeCluster(seed: 72, replicas: [1, 2])
         cluster.machine(2).kill()
-        try waitForAll(cluster, "it is leaderless") { $0.problems.contains(Self.leaderless) }
+        try waitForAll(cluster, "it is leaderless") { $0.issues.contains(Self.leaderless) }
         cluster.machine(2).start()
         try cluster.machine(2).waitReady()
         try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
@@ -127,8 +127,8 @@ import Testing
         third.start()
         try third.waitReady()
         try waitForAll(cluster, "the replica is offline") { health in
-            health.problems.contains(.offline(node: 3, topic: "t", partition: 0))
-                && health.problems.contains(Self.leaderless) == (replicas.count == 1)
+            health.issues.contains(.offline(node: 3, topic: "t", partition: 0))
+                && health.issues.contains(Self.leaderless) == (replicas.count == 1)
         }
         third.disk.failure = nil
         try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
@@ -139,7 +139,7 @@ import Testing
         cluster.simulation.network.partition("node1", "node2")
         let request = ProduceRequest(ByteSlice([2]), to: "t", 0)
         _ = try cluster.ask(request, version: 9, of: cluster.machine(1))
-        try waitForAll(cluster, "it is leaderless") { $0.problems.contains(Self.leaderless) }
+        try waitForAll(cluster, "it is leaderless") { $0.issues.contains(Self.leaderless) }
     }
 
     @Test func `damage shows on every node and in a gauge until its records are gone`() throws {
@@ -151,7 +151,7 @@ import Testing
         third.start()
         try third.waitReady()
         let records = DamagedRecords(topic: "t", partition: 0, file: file, offsets: 0..<1)
-        try waitForAll(cluster, "it is named") { $0.problems == [.damaged(node: 3, records)] }
+        try waitForAll(cluster, "it is named") { $0.issues == [.damaged(node: 3, records)] }
         let node = try #require(third.node)
         func metrics() throws -> String {
             try cluster.perform { _ in await node.admin.sampleMetrics() }

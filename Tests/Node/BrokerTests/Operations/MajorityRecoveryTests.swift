@@ -209,7 +209,7 @@ import Testing
             disk.changesUntilPowerCut = .max
             if run(on: 1, of: cluster, { $0.exists("/data/repair-journal") }) {
                 survivor.start()
-                #expect(throws: DataDirectoryProblem.self) { try survivor.waitReady() }
+                #expect(throws: DataDirectoryError.self) { try survivor.waitReady() }
                 survivor.kill()
                 refusals += 1
             }

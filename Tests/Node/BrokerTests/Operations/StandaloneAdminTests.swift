@@ -81,7 +81,7 @@ import Testing
         let second = try await TestNode.start(wreck)
         let health = await ask(second) { await $0.health() }
         #expect(
-            health.problems == [
+            health.issues == [
                 .offline(node: 1, topic: "t", partition: 1), .leaderless(topic: "t", partition: 1),
             ]
         )

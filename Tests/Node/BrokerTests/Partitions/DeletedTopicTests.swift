@@ -68,8 +68,8 @@ import Testing
             creation.topics = [topic]
             let asked = creation
             let made = Task(executorPreference: loop) { try await maker.call(asked, version: 5) }
-            let told = try await act(other)
-            return try await made.value.topics.map(\.errorCode) + told
+            let reported = try await act(other)
+            return try await made.value.topics.map(\.errorCode) + reported
         }
     }
 

@@ -55,14 +55,14 @@ import Testing
         let machine = cluster[1]
         try cluster.produce(3)
         try cluster.produce(bytes: 300)
-        let unanswered = cluster.makeValue(bytes: DirectWriteCluster.large)
+        let outstanding = cluster.makeValue(bytes: DirectWriteCluster.large)
         machine.disk.changesUntilPowerCut = step
-        cluster.send(unanswered, to: machine)
+        cluster.send(outstanding, to: machine)
         cluster.run(seconds: 1)
         machine.disk.cutPower()
         try cluster.restart(machine)
         try cluster.produce(2)
-        let found = try cluster.stored(on: machine).filter { $0 != unanswered }
+        let found = try cluster.stored(on: machine).filter { $0 != outstanding }
         let isEqual = found == cluster.acknowledged[0]
         #expect(isEqual)
     }

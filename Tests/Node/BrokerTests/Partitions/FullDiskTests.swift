@@ -127,8 +127,8 @@ import Testing
         try cluster.createTopic("t", on: [[1]])
         for value in ["flushed", "kept"] {
             let request = ProduceRequest(ByteSlice(value), to: "bad", 0)
-            let answer = try cluster.ask(request, version: 9)
-            #expect(answer.responses.first?.partitionResponses.first?.errorCode == 0)
+            let response = try cluster.ask(request, version: 9)
+            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
             if value == "flushed" { try cluster.flush(machine) }
         }
         machine.kill()

@@ -17,7 +17,7 @@ import Testing
 /// Which replicas are said to be in sync: those that have what the leader has.
 @Suite struct InSyncTests {
     private static let ids = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
-    private static let peers = PeerView(heard: [ids[1], ids[2]], linked: [ids[1], ids[2]])
+    private static let peers = PeerView(livePeers: [ids[1], ids[2]], linked: [ids[1], ids[2]])
 
     /// What a leader with `last` entries knows, its second follower having `match` of them.
     private static func status(
@@ -160,31 +160,31 @@ import Testing
         }
         let admin = try #require(machine.node?.admin)
         let shard = admin.shards[Placement.loop(of: group, of: admin.shards.count)]
-        let told = Mutex<[[Int32]]>([])
+        let reported = Mutex<[[Int32]]>([])
         let duties = LeaderDuties(shard: shard, nodeID: 1, published: admin.published) { found in
-            told.withLock { $0 += found.leaderships.map(\.leadership.inSync) }
+            reported.withLock { $0 += found.leaderships.map(\.leadership.inSync) }
         }
         shard.loop.execute { duties.assumeIsolated { $0.leads(group) } }
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(told.withLock { $0 } == [[1, 2, 3]])
+        #expect(reported.withLock { $0 } == [[1, 2, 3]])
         shard.loop.execute {
             let all = shard.manager.peers
-            let less = PeerView(heard: [ReplicaID(2)], linked: [ReplicaID(2)])
+            let less = PeerView(livePeers: [ReplicaID(2)], linked: [ReplicaID(2)])
             shard.manager.peersChanged(less)
             duties.assumeIsolated { $0.leads(group) }
             shard.manager.peersChanged(all)
         }
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(told.withLock { $0 } == [[1, 2, 3], [1, 2], [1, 2, 3]])
+        #expect(reported.withLock { $0 } == [[1, 2, 3], [1, 2], [1, 2, 3]])
     }
 
     @Test func `one that does not answer is not in sync, whatever it had`() throws {
         var watch = Self.watch()
-        let silent = try Self.status(last: 200, match: 200, .probe)
-        _ = watch.update(silent, linked: Self.peers, cameBack: { _ in nil }, at: 1)
+        let unresponsive = try Self.status(last: 200, match: 200, .probe)
+        _ = watch.update(unresponsive, linked: Self.peers, cameBack: { _ in nil }, at: 1)
         #expect(!watch.hasSeenAll(through: LogIndex(200)))
         let found = watch.update(
-            silent,
+            unresponsive,
             linked: Self.peers,
             cameBack: { _ in nil },
             at: .seconds(3)

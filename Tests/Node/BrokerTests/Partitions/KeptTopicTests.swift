@@ -161,7 +161,7 @@ import Testing
         try cluster.deleteAndKeep("t")
         try cluster.bringBack(act, as: "t")
         #expect(
-            try cluster.told(of: ["t"], by: cluster.up[0]).topics[0].partitions[0].leaderEpoch
+            try cluster.metadata(of: ["t"], by: cluster.up[0]).topics[0].partitions[0].leaderEpoch
                 > seen
         )
         // A retry from before the deletion is still known, and only the first gap is accepted.
@@ -182,7 +182,7 @@ import Testing
         }
         let health = try cluster.perform { _ in await admin.health() }
         #expect(
-            "\(health.warnings)".contains("deleted topic") && !"\(health.problems)".contains("~")
+            "\(health.warnings)".contains("deleted topic") && !"\(health.issues)".contains("~")
         )
         third.start()
         try third.waitReady()
@@ -312,7 +312,7 @@ import Testing
     @Test func `only the registry's own topic returns as _schemas`() throws {
         let cluster = try make(1, on: [1])
         let act = try cluster.deleteAndKeep("t")
-        #expect(throws: MetadataProblem.self) {
+        #expect(throws: MetadataError.self) {
             try cluster.write(undo: .begin(act: act, name: SchemasTopic.name))
         }
         try cluster.createTopic(SchemasTopic.name, on: [[1]])

@@ -41,16 +41,16 @@ import Testing
         let (cluster, leader) = try Self.cluster(seed: seed)
         let slow = try #require(cluster.followers(of: leader).last)
         Self.starve(cluster, slow)
-        let answer = leader.beginProduce(.of("second"))
+        let response = leader.beginProduce(.of("second"))
         #expect(try leader.produce(.of("third"), until: .written).error == .none)
         cluster.run(1_000)
         // It is committed and can be read, but not by so many as was asked for.
         #expect(leader.logEnd == 3)
-        #expect(answer.value == nil)
+        #expect(response.value == nil)
         cluster.wire.passes = nil
-        cluster.run(5_000) { answer.value != nil }
-        #expect(answer.value?.error == ErrorCode.none)
-        #expect(answer.value?.baseOffset == 1)
+        cluster.run(5_000) { response.value != nil }
+        #expect(response.value?.error == ErrorCode.none)
+        #expect(response.value?.baseOffset == 1)
         #expect(slow.partition?.replica.info.lastIndex == leader.partition?.replica.info.lastIndex)
     }
 
@@ -110,11 +110,11 @@ import Testing
         let (cluster, leader) = try Self.cluster()
         let away = try #require(cluster.followers(of: leader).last)
         Self.starve(cluster, away)
-        let answer = leader.beginProduce(.of("second", producer: 5, sequence: 0))
+        let response = leader.beginProduce(.of("second", producer: 5, sequence: 0))
         cluster.run(100)
         away.kill()
-        cluster.run(5_000) { answer.value != nil }
-        #expect(answer.value?.error == .notEnoughReplicasAfterAppend)
+        cluster.run(5_000) { response.value != nil }
+        #expect(response.value?.error == .notEnoughReplicasAfterAppend)
         cluster.wire.passes = nil
         try away.start()
         cluster.run(2_000)
@@ -144,11 +144,11 @@ import Testing
         let (cluster, leader) = try Self.cluster()
         Self.starve(cluster, try #require(cluster.followers(of: leader).last))
         for name in ["second", "third"] {
-            let answer = leader.beginProduce(.of(name), timeout: 300)
+            let response = leader.beginProduce(.of(name), timeout: 300)
             cluster.run(250)
-            #expect(answer.value == nil)
+            #expect(response.value == nil)
             cluster.run(250)
-            #expect(answer.value?.error == .requestTimedOut)
+            #expect(response.value?.error == .requestTimedOut)
             // Nothing waits any more, and the shard rests.
             cluster.run(3_000)
         }
@@ -157,29 +157,29 @@ import Testing
     @Test func `who stops leading answers those who wait`() throws {
         let (cluster, leader) = try Self.cluster()
         Self.starve(cluster, try #require(cluster.followers(of: leader).last))
-        let answer = leader.beginProduce(.of("second"))
+        let response = leader.beginProduce(.of("second"))
         cluster.run(100)
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
-        cluster.run(5_000) { answer.value != nil }
+        cluster.run(5_000) { response.value != nil }
         #expect(
-            [.notLeaderOrFollower, .notEnoughReplicasAfterAppend].contains(answer.value?.error)
+            [.notLeaderOrFollower, .notEnoughReplicasAfterAppend].contains(response.value?.error)
         )
     }
 
     @Test func `a lower value lets go of those who wait`() throws {
         let (cluster, leader) = try Self.cluster()
         Self.starve(cluster, try #require(cluster.followers(of: leader).last))
-        let answer = leader.beginProduce(.of("second"))
+        let response = leader.beginProduce(.of("second"))
         cluster.run(500)
-        #expect(answer.value == nil)
+        #expect(response.value == nil)
         let id = cluster.partition
         try leader.on { shard in
             guard var configuration = await shard.partition(id)?.configuration else { return }
             configuration.minInSyncReplicas = 2
             await shard.configure(id, configuration)
         }
-        cluster.run(100) { answer.value != nil }
-        #expect(answer.value?.error == ErrorCode.none)
+        cluster.run(100) { response.value != nil }
+        #expect(response.value?.error == ErrorCode.none)
     }
 
     @Test func `the broker's own topics are content with a majority`() throws {

@@ -99,9 +99,9 @@ import Testing
             if case .appendResponse = message.message.body { return false }
             return true
         }
-        let answer = leader.beginProduce(.of("3", producer: 5, sequence: 3))
+        let response = leader.beginProduce(.of("3", producer: 5, sequence: 3))
         cluster.run(20)
-        #expect(answer.value == nil)
+        #expect(response.value == nil)
         leader.cutPower()
         cluster.wire.passes = nil
         let next = try cluster.leader()
@@ -152,8 +152,8 @@ import Testing
         let (id, target) = (cluster.partition, heir.replicaID)
         try leader.on { try await $0.partition(id)?.replica.transferLeadership(to: target) }
         for sequence in 1...3 as ClosedRange<Int32> {
-            let answer = try leader.produce(.of("x", producer: 5, sequence: sequence))
-            #expect(answer.error == .notLeaderOrFollower, "sequence \(sequence)")
+            let response = try leader.produce(.of("x", producer: 5, sequence: sequence))
+            #expect(response.error == .notLeaderOrFollower, "sequence \(sequence)")
         }
         cluster.wire.passes = nil
         // It succeeds or is given up.

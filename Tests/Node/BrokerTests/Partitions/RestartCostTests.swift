@@ -41,10 +41,10 @@ import WriteAheadLog
     }
 
     @Test(arguments: [0, 4 << 10])
-    func `those that memory has no room for are read with their neighbours`(room: Int) throws {
+    func `those that memory has no room for are read with their neighbours`(freeSpace: Int) throws {
         let cluster = try NodeCluster(1, seed: 62) {
             $0.wal.totalBytes = 8 << 20
-            $0.broker.recoveryBytes = room
+            $0.broker.recoveryBytes = freeSpace
         }
         #expect(try Self.readsAfterCrash(of: cluster, partitions: 2) < 25)
     }

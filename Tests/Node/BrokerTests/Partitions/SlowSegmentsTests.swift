@@ -20,8 +20,12 @@ import WriteAheadLog
 
     private func produceAll(to leader: Machine, of cluster: NodeCluster) throws {
         for value in Self.values {
-            let answer = try cluster.ask(ProduceRequest(value, to: "t", 0), version: 9, of: leader)
-            try #require(answer.responses.first?.partitionResponses.first?.errorCode == 0)
+            let response = try cluster.ask(
+                ProduceRequest(value, to: "t", 0),
+                version: 9,
+                of: leader
+            )
+            try #require(response.responses.first?.partitionResponses.first?.errorCode == 0)
         }
     }
 

@@ -21,7 +21,7 @@ import Testing
         // The heir hears nothing of it.
         cluster.simulation.network.partition("node1", "node2")
         let shards = try #require(leader.node).admin.shards
-        let answer = try cluster.perform { loop in
+        let response = try cluster.perform { loop in
             for shard in shards {
                 _ = await shard.readEach { partition in
                     guard partition.id.topic == "t" else { return }
@@ -32,9 +32,9 @@ import Testing
             defer { client.socket.close() }
             return try await client.call(ProduceRequest(ByteSlice("x"), to: "t", 0), version: 10)
         }
-        let found = try #require(answer.responses.first?.partitionResponses.first)
+        let found = try #require(response.responses.first?.partitionResponses.first)
         #expect(found.errorCode == ErrorCode.notLeaderOrFollower.rawValue)
-        #expect(found.currentLeader.leaderId == -1 && answer.nodeEndpoints.isEmpty)
+        #expect(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
     }
 
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
@@ -67,15 +67,15 @@ import Testing
     }
 }
 
-@Suite struct DiskFullRetreatTests {
+@Suite struct DiskFullStepDownTests {
     @Test func `a group is tried again later each time, and at once after there was room`() {
-        var retreat = DiskFullRetreat()
-        let tried = (0..<100).filter { retreat.isDue(7, at: $0) }
+        var stepDown = DiskFullStepDown()
+        let tried = (0..<100).filter { stepDown.isDue(7, at: $0) }
         #expect(tried == [0, 10, 30, 70])
-        let other = retreat.isDue(8, at: 100)
+        let other = stepDown.isDue(8, at: 100)
         #expect(other)
-        retreat.end()
-        let again = retreat.isDue(7, at: 101)
+        stepDown.end()
+        let again = stepDown.isDue(7, at: 101)
         #expect(again)
     }
 

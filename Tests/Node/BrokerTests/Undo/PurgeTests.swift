@@ -119,19 +119,19 @@ import Testing
         var (found, next) = ([String](), start)
         try cluster.wait("\(topic) is read to its end") {
             let leader = cluster[try cluster.leader(topic)]
-            let answer = try cluster.nodes.ask(
+            let response = try cluster.nodes.ask(
                 FetchRequest(topic, 0, from: next),
                 version: 11,
                 of: leader
             )
             .responses[0].partitions[0]
-            var rest = answer.records?.joined() ?? ByteSlice()
+            var rest = response.records?.joined() ?? ByteSlice()
             while let batch = try? RecordBatch.framed(rest) {
                 try #require(batch.isIntact)
                 (rest, next) = (rest.dropFirst(batch.bytes.count), batch.nextOffset.rawValue)
                 found += try batch.records().compactMap(\.value).map(TieredCluster.text)
             }
-            return answer.errorCode == 0 && next == answer.highWatermark
+            return response.errorCode == 0 && next == response.highWatermark
         }
         return found
     }

@@ -23,7 +23,7 @@ final class Chaos: @unchecked Sendable {
     let cluster: Cluster
     private var generator: SeededGenerator
     private var operations: [Operation] = []
-    private var problems: [String] = []
+    private var errors: [String] = []
     private(set) var acknowledged = 0
     private(set) var reads = 0
     private(set) var crashes = 0
@@ -78,7 +78,7 @@ final class Chaos: @unchecked Sendable {
 
     // MARK: Faults
 
-    private func trouble() throws {
+    private func injectFault() throws {
         let node = cluster.nodes[generator.below(cluster.nodes.count)]
         switch generator.below(12) {
         case 0:
@@ -119,7 +119,7 @@ final class Chaos: @unchecked Sendable {
     func run(steps: Int) throws -> [String] {
         for _ in 0..<steps {
             for _ in 0..<1 + generator.below(3) { generator.chance(2, in: 3) ? write() : read() }
-            if generator.chance(1, in: 6) { try trouble() }
+            if generator.chance(1, in: 6) { try injectFault() }
             cluster.run(Int64(1 + generator.below(60)))
         }
         cluster.wire.heal()
@@ -128,24 +128,24 @@ final class Chaos: @unchecked Sendable {
         cluster.wire.maxDelay = 300_000
         for node in cluster.nodes { node.disk.failure = nil }
         for node in cluster.nodes where !node.lostEnds.isEmpty {
-            problems.append("\(node.id) has lost the end of its log")
+            errors.append("\(node.id) has lost the end of its log")
         }
         // What failed before may still be on its way to those whom it ends.
         cluster.run(1_000)
         for node in cluster.nodes where !node.isOn || node.isSilenced || !node.failures.isEmpty {
             for failure in node.failures.values {
                 if case RaftError.logConflict = failure {
-                    problems.append("\(node.id): \(failure)")
+                    errors.append("\(node.id): \(failure)")
                 }
             }
             try revive(node)
         }
         if !cluster.run(20_000, until: { cluster.isWhole() }) {
-            problems.append("did not heal: \(state)")
+            errors.append("did not heal: \(state)")
         }
-        problems += cluster.ledger.disagreements
+        errors += cluster.ledger.disagreements
         check()
-        return problems
+        return errors
     }
 
     private var state: String {
@@ -162,12 +162,12 @@ final class Chaos: @unchecked Sendable {
         for place in operations.indices {
             guard let value = operations[place].value else { continue }
             let found = indices[value] ?? []
-            if found.count > 1 { problems.append("write \(value) is there \(found.count) times") }
+            if found.count > 1 { errors.append("write \(value) is there \(found.count) times") }
             if operations[place].isRefused && !found.isEmpty {
-                problems.append("write \(value) was refused and is there")
+                errors.append("write \(value) was refused and is there")
             }
             if operations[place].ended != nil && found.isEmpty {
-                problems.append("write \(value) was acknowledged and is lost")
+                errors.append("write \(value) was acknowledged and is lost")
             }
             operations[place].index = found.first
         }
@@ -189,7 +189,7 @@ final class Chaos: @unchecked Sendable {
             }
             if let index = operation.index, index < highest {
                 let what = operation.value.map { "write \($0)" } ?? "a read"
-                problems.append("\(what) at \(index) began after \(highest) was known")
+                errors.append("\(what) at \(index) began after \(highest) was known")
             }
         }
     }

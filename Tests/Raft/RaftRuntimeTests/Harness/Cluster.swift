@@ -70,7 +70,7 @@ final class Cluster: @unchecked Sendable {
             found = readyLeader(group)
             return found != nil
         }
-        guard let found else { throw ClusterProblem.noLeader(group) }
+        guard let found else { throw ClusterError.noLeader(group) }
         return found
     }
 
@@ -109,7 +109,7 @@ final class Cluster: @unchecked Sendable {
             run(2_000) { result != nil }
             if case .success = result { return }
         }
-        throw ClusterProblem.notAcknowledged(key)
+        throw ClusterError.notAcknowledged(key)
     }
 }
 
@@ -120,7 +120,7 @@ final class Box<Value>: @unchecked Sendable {
     init(_ value: Value) { self.value = value }
 }
 
-enum ClusterProblem: Error {
+enum ClusterError: Error {
     case noLeader(UInt64)
     case notAcknowledged(String)
     case notStarted(String)
@@ -161,7 +161,7 @@ final class SimulatedNode: @unchecked Sendable {
     let disk: SimulatedFileSystem
     private unowned let cluster: Cluster
     private let loops: Int
-    private(set) var lives: UInt64 = 0
+    private(set) var incarnations: UInt64 = 0
     private(set) var platform: SimulatedPlatform?
     private(set) var wal: GroupCommitWAL?
     private(set) var managers: [RaftReplicaManager] = []
@@ -205,7 +205,7 @@ final class SimulatedNode: @unchecked Sendable {
     /// Starts the process; groups it had before start again.
     func start() throws {
         if !disk.isOn { disk.powerOn() }
-        lives += 1
+        incarnations += 1
         let platform = SimulatedPlatform(
             cluster.simulation,
             host: "node\(id.rawValue)",
@@ -223,14 +223,14 @@ final class SimulatedNode: @unchecked Sendable {
             let made = Box<RaftReplicaManager?>(nil)
             loop.execute { [self] in made.value = makeManager(loop, platform, transport, limits) }
             cluster.run(1_000) { made.value != nil }
-            guard let manager = made.value else { throw ClusterProblem.notStarted("node \(id)") }
+            guard let manager = made.value else { throw ClusterError.notStarted("node \(id)") }
             managers.append(manager)
         }
         // Not a generator of the world's: what is drawn there stays what it was.
         let calls = PeerCalls(
             transport: transport,
             loop: platform.loops[0],
-            generator: SeededGenerator(seed: id.rawValue << 32 | lives),
+            generator: SeededGenerator(seed: id.rawValue << 32 | incarnations),
             limits: callLimits
         )
         self.calls = calls
@@ -238,7 +238,7 @@ final class SimulatedNode: @unchecked Sendable {
             managers: managers,
             transport: transport,
             calls: calls,
-            incarnation: lives,
+            incarnation: incarnations,
             placement: { [count = loops] in Int($0) % count }
         )
         self.dispatcher = dispatcher
@@ -338,7 +338,7 @@ final class SimulatedNode: @unchecked Sendable {
         }
         cluster.run(1_000) { box.value != nil }
         guard let result = box.value else {
-            throw ClusterProblem.notStarted("node \(id), group \(group)")
+            throw ClusterError.notStarted("node \(id), group \(group)")
         }
         return try result.get()
     }
@@ -388,13 +388,13 @@ final class SimulatedNode: @unchecked Sendable {
         _ completion: @escaping (Result<ByteSlice, RaftError>) -> Void
     ) {
         let payload = RaftPayload(MemoryStateMachine.Command.set(key: key, value: value).encoded)
-        let answer = Box(completion)
+        let response = Box(completion)
         manager(of: group).loop.execute { [self] in
             guard let replica = replica(group) else {
-                answer.value(.failure(.unknownGroup(group)))
+                response.value(.failure(.unknownGroup(group)))
                 return
             }
-            replica.propose(payload, answer.value)
+            replica.propose(payload, response.value)
         }
     }
 

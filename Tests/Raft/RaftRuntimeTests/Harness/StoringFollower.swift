@@ -57,7 +57,7 @@ final class StoringFollower: @unchecked Sendable {
     }
 
     /// What a process has after it has read the WAL.
-    final class Life {
+    final class Incarnation {
         let machine = ManualMachine()
         let wal: GroupCommitWAL
         let storage: WALRaftStorage
@@ -103,21 +103,21 @@ final class StoringFollower: @unchecked Sendable {
     private let membership: Membership
     private let transport = Acknowledgements()
     private var manager: RaftReplicaManager?
-    private(set) var life: Life
+    private(set) var incarnation: Incarnation
     private(set) var state = MemoryStateMachine()
     private(set) var failures: [any Error] = []
 
-    var machine: ManualMachine { life.machine }
-    var storage: WALRaftStorage { life.storage }
+    var machine: ManualMachine { incarnation.machine }
+    var storage: WALRaftStorage { incarnation.storage }
     var acknowledged: [UInt64] { transport.indexes }
     /// The records of entries that the last start found.
-    var foundEntries: [String] { life.found.filter { $0.hasPrefix("entry") } }
+    var foundEntries: [String] { incarnation.found.filter { $0.hasPrefix("entry") } }
     var replica: PartitionReplica { get throws { try #require(manager?.replica(5)) } }
 
     /// It follows a leader of term 2, which is durable.
     init(voters: UInt64 = 3) throws {
         membership = Membership(voters: (1...voters).map { ReplicaID($0) })
-        life = try Life(directory, files, membership)
+        incarnation = try Incarnation(directory, files, membership)
         try start()
         try heartbeat(term: 2)
         machine.settle()
@@ -128,13 +128,13 @@ final class StoringFollower: @unchecked Sendable {
     /// The process dies, and the next one reads the WAL; the store keeps its bytes.
     func crash() throws {
         manager = nil
-        life = try Life(directory, files, membership)
+        incarnation = try Incarnation(directory, files, membership)
     }
 
     func start(loadsStoredEntries: Bool = true) throws {
         let manager = RaftReplicaManager(
             loop: machine.loop,
-            wal: life.wal,
+            wal: incarnation.wal,
             reader: machine.reading,
             replicaID: ReplicaID(1),
             generator: SeededGenerator(seed: 3),

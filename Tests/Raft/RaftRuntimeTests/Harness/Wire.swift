@@ -24,7 +24,7 @@ final class Wire: @unchecked Sendable {
     var bandwidths: [ReplicaID: Int] = [:]
     private var cut: Set<Link> = []
     private var ends: [ReplicaID: RaftDispatcher] = [:]
-    private var lives: [ReplicaID: Int] = [:]
+    private var incarnations: [ReplicaID: Int] = [:]
     private var lastArrival: [Link: [PeerFrame.Stream: Int64]] = [:]
     private let simulation: Simulation
     private var generator: SeededGenerator
@@ -44,12 +44,12 @@ final class Wire: @unchecked Sendable {
 
     func connect(_ id: ReplicaID, _ dispatcher: RaftDispatcher) {
         ends[id] = dispatcher
-        lives[id, default: 0] += 1
+        incarnations[id, default: 0] += 1
     }
 
     func disconnect(_ id: ReplicaID) {
         ends[id] = nil
-        lives[id, default: 0] += 1
+        incarnations[id, default: 0] += 1
     }
 
     // MARK: Partitions
@@ -102,9 +102,9 @@ final class Wire: @unchecked Sendable {
             }
             lastArrival[link, default: [:]][frame.stream] = arrival
         }
-        let life = lives[link.to]
+        let incarnation = incarnations[link.to]
         simulation.after(arrival - now) { [self] in
-            guard life == lives[link.to], !cut.contains(link) else { return }
+            guard incarnation == incarnations[link.to], !cut.contains(link) else { return }
             ends[link.to]?.received(frame, from: link.from)
         }
     }

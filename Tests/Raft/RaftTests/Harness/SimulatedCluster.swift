@@ -20,7 +20,7 @@ final class SimulatedCluster {
     private var nextContent: UInt64 = 1
     private var nextRead: UInt64 = 1
     private var pendingReads: [UInt64: LogIndex] = [:]
-    private(set) var answeredReads = 0
+    private(set) var completedReads = 0
     private(set) var events = 0
 
     init(
@@ -89,7 +89,7 @@ final class SimulatedCluster {
         events += 1
         for state in replica.takeReadStates() {
             if let commit = pendingReads.removeValue(forKey: state.context) {
-                answeredReads += 1
+                completedReads += 1
                 invariants.read("\(replica.id)", index: state.index, issuedAt: commit)
             }
         }

@@ -222,9 +222,9 @@ import Testing
             cluster.propose(1)
             cluster.stabilize([1, 2])
         }
-        let silent = cluster.node(1).status.peers[2]
-        #expect(silent.inflightMessages == 3)
-        #expect(silent.isPaused)
+        let unresponsive = cluster.node(1).status.peers[2]
+        #expect(unresponsive.inflightMessages == 3)
+        #expect(unresponsive.isPaused)
         #expect(cluster.node(1).commit == LogIndex(12), "the others are not held up")
         cluster.heal()
         // The window was lost; a heartbeat's answer finds out.

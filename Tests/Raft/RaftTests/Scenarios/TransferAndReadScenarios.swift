@@ -121,9 +121,9 @@ import Testing
             cluster.deliver(at: place)
             if !cluster[3].writes.isEmpty { cluster.persist(3) }
         }
-        #expect(cluster.answeredReads == 0)
+        #expect(cluster.completedReads == 0)
         cluster.stabilize()
-        #expect(cluster.answeredReads == 1)
+        #expect(cluster.completedReads == 1)
         #expect(cluster.invariants.violations == [])
     }
 
@@ -139,7 +139,7 @@ import Testing
         cluster.stabilize()
         cluster.read(1)
         cluster.run(ticks: 5)
-        #expect(cluster.answeredReads == 0)
+        #expect(cluster.completedReads == 0)
         #expect(cluster.invariants.violations == [])
     }
 
@@ -150,15 +150,15 @@ import Testing
         let rounds = cluster.network
         #expect(rounds.count == 2)
         for _ in 0..<2 { cluster.deliver(at: 0) }
-        let answers = cluster.network
-        #expect(answers.count == 2)
+        let responses = cluster.network
+        #expect(responses.count == 2)
         cluster.network.removeAll()
         // The same context again, as a client that retries: a round of its own.
         cluster.with(1) { node in
             try? node.readIndex(context: 7)
-            for answer in answers { try? node.step(answer) }
+            for response in responses { try? node.step(response) }
             #expect(node.readStates.count == 1, "the first read only")
-            for answer in answers + answers { try? node.step(answer) }
+            for response in responses + responses { try? node.step(response) }
             #expect(node.readStates.count == 1)
         }
         cluster.stabilize()
@@ -189,7 +189,7 @@ import Testing
         cluster.stabilize()
         cluster.read(3)
         cluster.stabilize()
-        #expect(cluster.answeredReads == 1)
+        #expect(cluster.completedReads == 1)
         #expect(cluster.invariants.violations == [])
     }
 
@@ -200,20 +200,20 @@ import Testing
         cluster.elect(1)
         cluster.run(ticks: 2)
         cluster.read(1)
-        #expect(cluster.answeredReads == 1)
+        #expect(cluster.completedReads == 1)
         #expect(cluster.network.isEmpty)
         cluster.with(1) { $0.onClockStall() }
         cluster.read(1)
-        #expect(cluster.answeredReads == 1)
+        #expect(cluster.completedReads == 1)
         cluster.stabilize()
-        #expect(cluster.answeredReads == 2)
+        #expect(cluster.completedReads == 2)
         // Without answers it runs out.
         cluster.run(ticks: 2)
         cluster.isolate(1)
         for _ in 0..<cluster[1].configuration.electionTicks - 1 { cluster.tick(1) }
         cluster.read(1)
         cluster.stabilize()
-        #expect(cluster.answeredReads == 2)
+        #expect(cluster.completedReads == 2)
         #expect(cluster.invariants.violations == [])
     }
 
@@ -227,7 +227,7 @@ import Testing
         cluster.partition([1], from: [2, 3])
         cluster.with(1) { $0.abortTransfer() }
         cluster.read(1)
-        #expect(cluster.answeredReads == 0)
+        #expect(cluster.completedReads == 0)
         cluster.heal()
         cluster.stabilize()
         #expect(cluster.invariants.violations == [])

@@ -118,7 +118,9 @@ struct FrameSamples {
     mutating func frame() -> PeerFrame {
         switch generator.below(8) {
         case 0:
-            .beat(NodeBeat(sequence: number(), answered: number(), incarnation: number()))
+            .heartbeat(
+                NodeHeartbeat(sequence: number(), acknowledged: number(), incarnation: number())
+            )
         case 1:
             .snapshotChunk(
                 SnapshotChunk(
@@ -132,8 +134,8 @@ struct FrameSamples {
                 )
             )
         case 2:
-            .snapshotAnswer(
-                SnapshotAnswer(
+            .snapshotResponse(
+                SnapshotResponse(
                     group: number(),
                     index: index(),
                     term: term(),
@@ -150,7 +152,7 @@ struct FrameSamples {
                     payload: bytes()
                 )
             )
-        case 4: .answer(PeerAnswer(id: number(), isRefused: flip(), payload: bytes()))
+        case 4: .response(PeerResponse(id: number(), isRefused: flip(), payload: bytes()))
         default: .messages(list { $0.message() })
         }
     }

@@ -28,19 +28,19 @@ enum RawCaller {
         _ address: SocketAddress,
         on loop: EventLoop,
         _ hello: Hello = hello()
-    ) async throws -> (socket: Socket, answer: HelloAnswer) {
+    ) async throws -> (socket: Socket, response: HelloResponse) {
         let socket = try await loop.connect(address)
         try await socket.write(ByteRope(hello.bytes))
-        return (socket, try await answer(from: socket))
+        return (socket, try await respond(from: socket))
     }
 
-    static func answer(from socket: Socket) async throws -> HelloAnswer {
+    static func respond(from socket: Socket) async throws -> HelloResponse {
         let header = ByteSlice(try await read(Envelope.headerBytes, from: socket))
         guard header.count == Envelope.headerBytes else { throw GreetingError.ended }
-        let length = try Envelope.contentLength(header, magic: Envelope.answer)
+        let length = try Envelope.contentLength(header, magic: Envelope.response)
         let content = ByteSlice(try await read(length, from: socket))
         try Envelope.check(header, content)
-        return try HelloAnswer.read(content)
+        return try HelloResponse.read(content)
     }
 
     /// Reads until `count` bytes are there or the peer has closed.
@@ -62,8 +62,8 @@ enum RawCaller {
     /// Reads on until the other side has closed or broken the connection.
     static func waitForEnd(of socket: Socket) async {
         let storage = ByteStorage(capacity: 4096)
-        let room = UnsafeMutableRawBufferPointer(start: storage.start, count: 4096)
-        while let n = try? await socket.read(into: room), n > 0 {}
+        let freeSpace = UnsafeMutableRawBufferPointer(start: storage.start, count: 4096)
+        while let n = try? await socket.read(into: freeSpace), n > 0 {}
         socket.close()
     }
 

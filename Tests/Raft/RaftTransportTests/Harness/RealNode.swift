@@ -78,10 +78,10 @@ enum Numbered {
         let number = UInt64(number)
         return switch stream {
         case .messages: messages(number, bytes: 100)
-        case .liveness: .beat(NodeBeat(sequence: number, answered: 0, incarnation: 1))
+        case .liveness: .heartbeat(NodeHeartbeat(sequence: number, acknowledged: 0, incarnation: 1))
         case .snapshots:
-            .snapshotAnswer(
-                SnapshotAnswer(
+            .snapshotResponse(
+                SnapshotResponse(
                     group: number,
                     index: LogIndex(1),
                     term: Term(1),

@@ -109,9 +109,9 @@ final class SimulatedProducer: CustomStringConvertible, @unchecked Sendable {
         var request = InitProducerIdRequest()
         request.transactionalId = nil
         request.transactionTimeoutMs = 60_000
-        guard let answer = try? await client.call(request, version: 4), answer.errorCode == 0
+        guard let response = try? await client.call(request, version: 4), response.errorCode == 0
         else { return false }
-        producerID = answer.producerId
+        producerID = response.producerId
         world.ledger.producerStarted(number, id: producerID)
         return true
     }
@@ -189,9 +189,9 @@ final class SimulatedProducer: CustomStringConvertible, @unchecked Sendable {
             await pause(upTo: 1_000)
             return none
         }
-        guard let answer = try? await client.call(request, version: 9) else { return none }
+        guard let response = try? await client.call(request, version: 9) else { return none }
         return batches.map { batch in
-            let part = answer.responses.filter { $0.name == batch.place.topic }
+            let part = response.responses.filter { $0.name == batch.place.topic }
                 .flatMap(\.partitionResponses)
                 .first { $0.index == batch.place.partition }
             guard let part else {

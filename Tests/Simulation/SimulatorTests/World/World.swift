@@ -34,12 +34,12 @@ final class World: @unchecked Sendable {
     private(set) var node: Node?
     private(set) var startError: (any Error)?
     /// Answers to produce requests by their error, of this life.
-    private(set) var answers: [ErrorCode: Int] = [:]
+    private(set) var responses: [ErrorCode: Int] = [:]
     private(set) var places: [TopicPartition] = []
     private(set) var settings: Node.Settings
     private var topicsWanted = 0
     /// Why the audit has to try again.
-    private var auditProblem = ""
+    private var auditFailure = ""
 
     init(seed: UInt64, producers count: Int = 4, configs: [String: String] = [:]) {
         Logger.configure(level: .error, format: .text)
@@ -92,7 +92,7 @@ final class World: @unchecked Sendable {
     /// Powers the machine on, if need be, and starts the broker.
     func start() {
         turnOn()
-        answers = [:]
+        responses = [:]
         node = nil
         startError = nil
         let platform = SimulatedPlatform(
@@ -155,9 +155,9 @@ final class World: @unchecked Sendable {
         simulation.run(for: nanoseconds, until: isDone)
     }
 
-    func forgetAnswers() { answers = [:] }
+    func forgetResponses() { responses = [:] }
 
-    func produced(_ error: ErrorCode) { answers[error, default: 0] += 1 }
+    func produced(_ error: ErrorCode) { responses[error, default: 0] += 1 }
 
     // MARK: Topics
 
@@ -181,8 +181,8 @@ final class World: @unchecked Sendable {
         topic.replicationFactor = 1
         var request = CreateTopicsRequest()
         request.topics = [topic]
-        guard let answer = try? await client.call(request, version: 5),
-            let error = ErrorCode(rawValue: answer.topics[0].errorCode)
+        guard let response = try? await client.call(request, version: 5),
+            let error = ErrorCode(rawValue: response.topics[0].errorCode)
         else { return }
         switch error {
         case .none, .topicAlreadyExists:
@@ -192,7 +192,7 @@ final class World: @unchecked Sendable {
             }
         case .kafkaStorageError, .requestTimedOut, .notLeaderOrFollower, .leaderNotAvailable: return
         default:
-            ledger.report("creating \(name): \(error), \(answer.topics[0].errorMessage ?? "")")
+            ledger.report("creating \(name): \(error), \(response.topics[0].errorMessage ?? "")")
         }
     }
 
@@ -217,7 +217,7 @@ final class World: @unchecked Sendable {
         }
         let isInTime = simulation.run(for: .seconds(20)) { isDone.isSet || self.isOver }
         if isDone.isSet { ledger.audits += 1 }
-        if !isInTime { ledger.report("live: not all can be read in time: \(auditProblem)") }
+        if !isInTime { ledger.report("live: not all can be read in time: \(auditFailure)") }
         return isDone.isSet
     }
 
@@ -232,13 +232,13 @@ final class World: @unchecked Sendable {
         var found: [(offset: Int64, id: RecordID)] = []
         while true {
             guard let part = await fetch(place, Int64(found.count), client) else {
-                auditProblem = "\(place) \(found.count): no answer"
+                auditFailure = "\(place) \(found.count): no answer"
                 return false
             }
             switch ErrorCode(rawValue: part.errorCode) {
             case .some(.none): break
             case .notLeaderOrFollower:
-                auditProblem = "\(place) has no leader"
+                auditFailure = "\(place) has no leader"
                 return false
             case .offsetOutOfRange:
                 ledger.check(place, found, knownEnd: end)
@@ -255,7 +255,7 @@ final class World: @unchecked Sendable {
             if records.isEmpty {
                 // Nothing to read although there is something would be a broken promise.
                 if part.highWatermark > Int64(found.count) {
-                    auditProblem = "\(place) \(found.count) of \(part.highWatermark)"
+                    auditFailure = "\(place) \(found.count) of \(part.highWatermark)"
                     return false
                 }
                 ledger.check(place, found, knownEnd: end)

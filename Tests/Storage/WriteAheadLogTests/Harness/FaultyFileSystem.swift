@@ -59,7 +59,7 @@ final class FaultyFileSystem: FileSystem, @unchecked Sendable {
         if wasCut { throw FileError(.powerCut, operation: "\(operation)", path: path) }
     }
 
-    fileprivate func checkRoom(_ extra: Int, _ path: String) throws(FileError) {
+    fileprivate func checkFreeSpace(_ extra: Int, _ path: String) throws(FileError) {
         guard extra <= 0 || usedBytes + extra <= capacity else {
             throw FileError(.noSpace, operation: "write", path: path)
         }
@@ -265,7 +265,7 @@ private final class FaultyFile: File, @unchecked Sendable {
 
     override func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
         let wasCut = try system.begin(.write, path)
-        try system.checkRoom(offset + bytes.count - node.bytes.count, path)
+        try system.checkFreeSpace(offset + bytes.count - node.bytes.count, path)
         node.write(bytes, at: offset)
         try system.end(wasCut, .write, path)
     }
@@ -292,7 +292,7 @@ private final class FaultyFile: File, @unchecked Sendable {
     override func allocate(_ length: Int, at offset: Int) throws(FileError) {
         let wasCut = try system.begin(.allocate, path)
         let extra = offset + length - node.bytes.count
-        try system.checkRoom(extra, path)
+        try system.checkFreeSpace(extra, path)
         if extra > 0 { node.bytes += [UInt8](repeating: 0, count: extra) }
         try system.end(wasCut, .allocate, path)
     }

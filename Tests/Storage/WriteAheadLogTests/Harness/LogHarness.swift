@@ -41,7 +41,7 @@ final class LogHarness: @unchecked Sendable {
     }
 
     /// With files that hold all that a test writes.
-    static func roomy() -> LogHarness {
+    static func spacious() -> LogHarness {
         let harness = LogHarness()
         harness.configuration.fileBytes = 1 << 20
         harness.configuration.firstFileBytes = 1 << 20

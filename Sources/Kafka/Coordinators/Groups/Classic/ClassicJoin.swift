@@ -22,7 +22,7 @@ struct ClassicJoin {
         }
         let known = groups[request.groupId]?.member(request.memberId) ?? replaced
         let growth = joining.byteCount - (known?.byteCount ?? 0)
-        guard context.hasRoom(for: growth) else { return .coordinatorNotAvailable }
+        guard context.hasCapacity(for: growth) else { return .coordinatorNotAvailable }
         guard let group = groups[request.groupId] else {
             guard request.memberId.isEmpty else { return .unknownMemberId }
             guard context.admits(group: request.groupId) else { return .coordinatorNotAvailable }

@@ -38,7 +38,7 @@ struct ClassicMembership {
         group.update(id) { $0.sessionDeadline = now + $0.sessionTimeout }
         let given = request.assignments.reduce(0) { $0 + $1.assignment.count }
         let replaced = given == 0 ? 0 : group.members.reduce(0) { $0 + $1.assignment.count }
-        guard context.hasRoom(for: given - replaced) else { return .coordinatorNotAvailable }
+        guard context.hasCapacity(for: given - replaced) else { return .coordinatorNotAvailable }
         switch group.state {
         case .empty, .dead: return .unknownMemberId
         case .preparingRebalance: return .rebalanceInProgress

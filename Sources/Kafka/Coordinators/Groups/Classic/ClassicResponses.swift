@@ -44,11 +44,11 @@ extension LeaveGroupResponse {
             errorCode = leave(request.memberId, nil).rawValue
         } else {
             members = request.members.map { member in
-                var answer = MemberResponse()
-                answer.memberId = member.memberId
-                answer.groupInstanceId = member.groupInstanceId
-                answer.errorCode = leave(member.memberId, member.groupInstanceId).rawValue
-                return answer
+                var response = MemberResponse()
+                response.memberId = member.memberId
+                response.groupInstanceId = member.groupInstanceId
+                response.errorCode = leave(member.memberId, member.groupInstanceId).rawValue
+                return response
             }
         }
     }

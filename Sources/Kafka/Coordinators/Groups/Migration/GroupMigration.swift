@@ -178,7 +178,7 @@ struct GroupMigration {
                 subscription.classicProtocols.first { $0.name == name }?.metadata ?? ByteSlice()
             entry.assignment = ConsumerProtocol.assignment(
                 of: group.assignment(of: id).assigned.keys,
-                answering: entry.subscription,
+                responder: entry.subscription,
                 in: image
             )
             return entry

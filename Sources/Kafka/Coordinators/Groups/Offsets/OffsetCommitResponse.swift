@@ -18,17 +18,17 @@ extension OffsetCommitResponse {
     ) {
         self.init()
         topics = request.topics.map { topic in
-            var answer = OffsetCommitResponseTopic()
-            answer.name = topic.name
-            answer.topicId = topic.topicId
-            answer.partitions = topic.partitions.map { partition in
+            var response = OffsetCommitResponseTopic()
+            response.name = topic.name
+            response.topicId = topic.topicId
+            response.partitions = topic.partitions.map { partition in
                 let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                 var entry = OffsetCommitResponsePartition()
                 entry.partitionIndex = partition.partitionIndex
                 entry.errorCode = (refused[id] ?? code(partition)).rawValue
                 return entry
             }
-            return answer
+            return response
         }
     }
 }

@@ -26,7 +26,7 @@ final class OffsetStore {
     private static let maxRepeatedNameBytes = 32 << 20
 
     /// An offset of that age, in a topic that is not known, is in one that was deleted.
-    private static let unknownTopicPatience: Int64 = 3_600_000
+    private static let unknownTopicTimeout: Int64 = 3_600_000
 
     private unowned let context: GroupContext
     private(set) var table = OffsetTable()
@@ -321,8 +321,8 @@ final class OffsetStore {
         var records: [CoordinatorRecord] = []
         var deleted: Set<TopicPartition> = []
         for topic in request.topics {
-            var answer = OffsetDeleteResponse.OffsetDeleteResponseTopic()
-            answer.name = topic.name
+            var reply = OffsetDeleteResponse.OffsetDeleteResponseTopic()
+            reply.name = topic.name
             // Consumers whose subscriptions are not known may read any topic.
             let isSubscribed = subscribed?.contains(topic.name) ?? true
             for partition in topic.partitions {
@@ -347,9 +347,9 @@ final class OffsetStore {
                         )
                     )
                 }
-                answer.partitions.append(entry)
+                reply.partitions.append(entry)
             }
-            response.topics.append(answer)
+            response.topics.append(reply)
         }
         guard !records.isEmpty else {
             effects.replies.append((token, .offsetDelete(response)))
@@ -363,12 +363,12 @@ final class OffsetStore {
             by: requester
         )
         context.write(saved + records, &effects) { code, effects, _ in
-            var answer = success
+            var reply = success
             if code != .none {
-                answer.errorCode = code.rawValue
-                answer.topics = []
+                reply.errorCode = code.rawValue
+                reply.topics = []
             }
-            effects.replies.append((token, .offsetDelete(answer)))
+            effects.replies.append((token, .offsetDelete(reply)))
         }
         return effects
     }
@@ -417,7 +417,7 @@ final class OffsetStore {
         let now = context.wallMilliseconds()
         return tombstones(of: group) { topic, slot in
             guard slot.pending.isEmpty, let offset = slot.committed?.offset else { return false }
-            if offset.commitTimestamp < now - Self.unknownTopicPatience
+            if offset.commitTimestamp < now - Self.unknownTopicTimeout
                 && offset.topicID != .zero && !isKnown(topic, offset.topicID)
             {
                 return true

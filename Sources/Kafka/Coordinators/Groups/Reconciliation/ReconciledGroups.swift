@@ -58,7 +58,7 @@ extension ReconciledGroups {
     /// Checks that the shard has memory for what the draft has added so far.
     func checkMemory(for draft: Draft) throws(GroupRefusal) {
         let growth = draft.group.byteCount - (self[draft.group.id]?.byteCount ?? 0)
-        guard context.hasRoom(for: growth) else {
+        guard context.hasCapacity(for: growth) else {
             throw GroupRefusal(
                 .coordinatorNotAvailable,
                 "the coordinator's memory for group members is full; remove members or subscriptions"

@@ -147,7 +147,7 @@ struct ShareAdministration {
         ending ended: [Int64],
         now: Int64,
         _ effects: inout GroupEffects
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         let image = groups.context.image()
         do throws(GroupRefusal) {
             let (group, epoch) = (try emptyGroup(id, creating: true), groups.nextStateEpoch())
@@ -176,11 +176,11 @@ struct ShareAdministration {
             ) { code, effects, _ in
                 let isPending = code == .requestTimedOut
                 let reply: GroupReply =
-                    isPending ? .undo(MetadataProblem(code, Self.unconfirmed)) : .undo(code: code)
+                    isPending ? .undo(MetadataError(code, Self.unconfirmed)) : .undo(code: code)
                 effects.replies.append((token, reply))
             }
         } catch {
-            throw MetadataProblem(error.code, error.message ?? "the coordinator refuses the change")
+            throw MetadataError(error.code, error.message ?? "the coordinator refuses the change")
         }
     }
 

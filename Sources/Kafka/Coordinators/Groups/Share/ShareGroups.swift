@@ -160,7 +160,7 @@ final class ShareGroups {
 
     func checkMemory(for changes: [ShareChange], of group: ShareGroup) throws(GroupRefusal) {
         let growth = changes.map(group.growth(by:))
-        guard context.hasRoom(for: growth.reduce(0) { $0 + $1.members }),
+        guard context.hasCapacity(for: growth.reduce(0) { $0 + $1.members }),
             topicMemory.share.admits(growth.reduce(0) { $0 + $1.topics })
         else {
             throw GroupRefusal(

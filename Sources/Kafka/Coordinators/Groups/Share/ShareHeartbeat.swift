@@ -41,7 +41,7 @@ struct ShareHeartbeat {
             }
             var response = ShareGroupHeartbeatResponse()
             (response.memberId, response.memberEpoch) = (member, request.memberEpoch)
-            commit(group.removal(of: [member]), answering: response, now: now, &effects)
+            commit(group.removal(of: [member]), responder: response, now: now, &effects)
         } catch {
             reply(.init(error.code, error.message), &effects)
         }
@@ -53,7 +53,7 @@ struct ShareHeartbeat {
 
     private func commit(
         _ changes: [ShareChange],
-        answering response: ShareGroupHeartbeatResponse,
+        responder response: ShareGroupHeartbeatResponse,
         now: Int64,
         _ effects: inout GroupEffects
     ) {
@@ -183,7 +183,7 @@ struct ShareHeartbeat {
         } catch {
             return reply(.init(error.code, error.message), &effects)
         }
-        commit(changes, answering: response(new, interval: interval), now: now, &effects)
+        commit(changes, responder: response(new, interval: interval), now: now, &effects)
     }
 
     /// What is still subscribed to and started, of a target that is older than the group.

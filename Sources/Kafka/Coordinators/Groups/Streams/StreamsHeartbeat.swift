@@ -201,7 +201,7 @@ struct StreamsHeartbeat {
         (response.memberId, response.memberEpoch) = (member, assignment.epoch)
         var interval = Int64(draft.configuration.timers.heartbeatInterval)
         // Streams gives up on missing source topics after two of these intervals.
-        if let delay, draft.layout?.problem?.code != .missingSourceTopics {
+        if let delay, draft.layout?.failure?.code != .missingSourceTopics {
             interval = min(interval, max(delay, Self.leastInterval))
         }
         response.heartbeatIntervalMs = Int32(interval)
@@ -239,7 +239,7 @@ struct StreamsHeartbeat {
         if isDelayed && group.targets[member]?.isEmpty ?? true {
             statuses.append(StreamsStatus(.assignmentDelayed, "waiting for more members to join"))
         }
-        if let problem = draft.layout?.problem { statuses.append(problem) }
+        if let failure = draft.layout?.failure { statuses.append(failure) }
         if let requester = group.epochRecord?.shutdownRequester {
             let detail = "member \(requester) has failed, and asks the application to shut down"
             statuses.append(StreamsStatus(.shutdownApplication, detail))

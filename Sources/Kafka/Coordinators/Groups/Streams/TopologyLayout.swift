@@ -29,7 +29,7 @@ struct TopologyLayout {
     /// The internal topics to create, with their partition counts.
     private(set) var missingTopics: [StreamsTopology.TopicInfo] = []
     /// Why no tasks can be assigned.
-    private(set) var problem: StreamsStatus?
+    private(set) var failure: StreamsStatus?
 
     init(_ topology: StreamsTopology, in image: MetadataImage) {
         self.topology = topology
@@ -40,11 +40,11 @@ struct TopologyLayout {
             try countPartitions(existing)
             try findMissingTopics(existing)
         } catch {
-            problem = error
+            failure = error
         }
     }
 
-    var isReady: Bool { problem == nil }
+    var isReady: Bool { failure == nil }
 
     private var subtopologies: [StreamsTopology.Subtopology] { topology.record.subtopologies }
 

@@ -44,7 +44,7 @@ package struct GroupActUndo {
             .sorted { $0.number < $1.number }
     }
 
-    package func plan(_ number: Int64, of group: String) throws(MetadataProblem) -> PositionPlan {
+    package func plan(_ number: Int64, of group: String) throws(MetadataError) -> PositionPlan {
         let restoration = try restoration(of: number, in: group)
         let changes = restoration.positions.map { place, position in
             let restored: Int64? =
@@ -79,7 +79,7 @@ package struct GroupActUndo {
         var effects = GroupEffects()
         let caller = Caller(token: token, failure: GroupReply.undo(code:))
         context.decisions.submit(on: group, for: caller, now: now, &effects) { effects, now in
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 let restoration = try restoration(of: number, in: group)
                 let requester = Requester(principal: principal)
                 let ended = restoration.isPartial ? [] : [number]
@@ -110,7 +110,7 @@ package struct GroupActUndo {
         ending ended: [Int64],
         _ token: ReplyToken,
         _ effects: inout GroupEffects
-    ) throws(MetadataProblem) {
+    ) throws(MetadataError) {
         let (group, time) = (restoration.act.group, context.wallMilliseconds())
         var own = acts.begin(.undo, of: group, by: requester)
         var records: [CoordinatorRecord] = []
@@ -128,7 +128,7 @@ package struct GroupActUndo {
             records.append(OffsetStore.record(offset, at: key))
         }
         guard context.admits(group: group), context.settings.groupShare.admits(growth) else {
-            throw MetadataProblem(
+            throw MetadataError(
                 .coordinatorNotAvailable,
                 "the coordinator's memory for groups is full; delete unused ones, or raise memory.bytes"
             )
@@ -144,54 +144,54 @@ package struct GroupActUndo {
     private func restoration(
         of number: Int64,
         in group: String
-    ) throws(MetadataProblem) -> Restoration {
+    ) throws(MetadataError) -> Restoration {
         guard let act = acts.unexpired(of: group).first(where: { $0.number == number }) else {
-            throw MetadataProblem(.resourceNotFound, "the act is final; see chronik undo list")
+            throw MetadataError(.resourceNotFound, "the act is final; see chronik undo list")
         }
         try checkGroup(of: act)
         let image = context.image()
         var restoration = Restoration(act: act)
-        var problems: Set<String> = []
+        var errors: Set<String> = []
         for (place, position) in act.sortedPositions {
             let stored = image.storedTopic(place.id.topic)
             guard let topic = stored, !topic.isKept else {
                 guard position != .absent else { continue }
                 if stored != nil { restoration.isPartial = true }
-                problems.insert(
+                errors.insert(
                     "The positions in topic '\(place.topic)': it was deleted"
                         + (stored == nil ? " for good." : ". Undo its deletion first.")
                 )
                 continue
             }
             guard position != .awaited else {
-                throw MetadataProblem(
+                throw MetadataError(
                     .leaderNotAvailable,
                     "the act has not reached \(topic.name)-\(place.id.index) yet;"
                         + " try again once that partition has a leader"
                 )
             }
             if case .delivery(let delivery) = position, delivery.progress == nil {
-                problems.insert(
+                errors.insert(
                     "Which jobs of topic '\(topic.name)' were settled beyond the start offsets:"
                         + " that was too much to save, so they are delivered again."
                 )
             }
             restoration.positions.append((.init(topic: topic.name, id: place.id), position))
         }
-        restoration.missing = problems.sorted()
+        restoration.missing = errors.sorted()
         return restoration
     }
 
-    private func checkGroup(of act: PositionAct) throws(MetadataProblem) {
+    private func checkGroup(of act: PositionAct) throws(MetadataError) {
         guard let summary = shard.summary(of: act.group) else { return }
         guard (summary.type == .share) == act.isOfShareGroup else {
-            throw MetadataProblem(
+            throw MetadataError(
                 .inconsistentGroupProtocol,
                 "a \(summary.type.rawValue) group has this id now; delete it first"
             )
         }
         guard summary.state == .empty else {
-            throw MetadataProblem(.nonEmptyGroup, "the group has members; stop them first")
+            throw MetadataError(.nonEmptyGroup, "the group has members; stop them first")
         }
     }
 }
@@ -199,6 +199,6 @@ package struct GroupActUndo {
 extension GroupReply {
     static func undo(code: ErrorCode) -> GroupReply {
         let message = "the group's coordinator has not confirmed the change; see chronik undo list"
-        return .undo(code == .none ? nil : MetadataProblem(code, message))
+        return .undo(code == .none ? nil : MetadataError(code, message))
     }
 }

@@ -71,7 +71,7 @@ struct FollowedAcls: FollowedState {
 
     /// At no step may anybody do what neither the old nor the new ACLs allow.
     func apply(_ changes: Changes, in scope: ComparisonScope) async throws -> [Difference] {
-        var failure: MetadataProblem?
+        var failure: MetadataError?
         do {
             // No ACL that allows is copied while one that denies is missing.
             try await scope.commit(changes.missing.filter { !$0.isGrant }.map { .acl($0) })

@@ -40,7 +40,7 @@ struct RuleAdoption {
         } catch ClientError.errorCode {}
     }
 
-    private func adopt(_ rules: [SecurityRecord]) async throws(MetadataProblem) {
+    private func adopt(_ rules: [SecurityRecord]) async throws(MetadataError) {
         for batch in rules.batches(of: Self.batch) {
             try await context.write(.link(.adoptRules(linkID: link.id, batch)))
         }

@@ -195,7 +195,7 @@ extension ComparisonScope {
     }
 
     /// Sets or removes these as the link's.
-    func commit(_ rules: [SecurityRecord]) async throws(MetadataProblem) {
+    func commit(_ rules: [SecurityRecord]) async throws(MetadataError) {
         for batch in rules.batches(of: RuleAdoption.batch) {
             try await context.write(.link(.followRules(linkID: link.id, batch)))
         }

@@ -32,7 +32,7 @@ struct PositionMemory {
             guard group.local.use == .hadMembers, let source = last.source.groups[group.id],
                 let local = last.local[group.id]
             else { return group }
-            group.livesOnSource = Set(
+            group.existsOnSource = Set(
                 source.keys.filter {
                     source[$0]?.offset != group.source[$0]?.offset
                         && local.positions[$0] == group.local.positions[$0]

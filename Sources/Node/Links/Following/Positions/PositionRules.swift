@@ -17,7 +17,7 @@ struct PositionRules {
         /// Its positions on the source whose cut is reached.
         var settled: GroupPositions
         /// Where the source's position has changed since the last commit here.
-        var livesOnSource: Set<PartitionID> = []
+        var existsOnSource: Set<PartitionID> = []
     }
 
     private var topics: [KafkaUUID: MirroredTopic] = [:]
@@ -76,7 +76,7 @@ struct PositionRules {
     /// Whether following could change more than the age of a position.
     func differs(_ group: Group) -> Bool {
         places(of: group).contains {
-            follows(group.local, in: $0) || group.livesOnSource.contains($0)
+            follows(group.local, in: $0) || group.existsOnSource.contains($0)
         }
     }
 
@@ -96,7 +96,8 @@ struct PositionRules {
             if PlantedMistake.inForce == .rewindNotFollowed, isAhead { return nil }
             #endif
             guard follows else {
-                let wasTrial = group.local.use == .hadMembers && group.livesOnSource.contains(place)
+                let wasTrial =
+                    group.local.use == .hadMembers && group.existsOnSource.contains(place)
                 return wasTrial && isAhead ? change(to: source) : nil
             }
             let new = target(of: group, in: place, source: source)

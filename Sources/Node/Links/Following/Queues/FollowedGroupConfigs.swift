@@ -170,11 +170,11 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
         to group: String,
         in context: LinkContext
     ) async -> [Difference] {
-        func write(_ changes: [(key: String, value: String?)]) async -> MetadataProblem? {
+        func write(_ changes: [(key: String, value: String?)]) async -> MetadataError? {
             let alterations = changes.map { key, value in
                 MetadataCommand.ConfigAlteration(key, value.map { .set($0) } ?? .delete)
             }
-            do throws(MetadataProblem) {
+            do throws(MetadataError) {
                 try await context.write(
                     .alterEntityConfigs(.group(group), alterations, validateOnly: false)
                 )
@@ -190,9 +190,9 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
             plan.changes,
             plan.differences.filter { $0.resolution == .waiting }
         ) {
-            guard let problem = await write([change]) else { continue }
+            guard let failure = await write([change]) else { continue }
             let isRefusal = [.invalidConfig, .invalidRequest, .policyViolation].contains(
-                problem.code
+                failure.code
             )
             remaining.append(
                 Difference(
@@ -200,7 +200,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
                     due.name,
                     due.effect,
                     isRefusal ? .decision : .waiting,
-                    "\(due.detail): \(problem.message)"
+                    "\(due.detail): \(failure.message)"
                 )
             )
         }

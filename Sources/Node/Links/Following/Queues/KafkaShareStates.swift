@@ -99,7 +99,7 @@ package struct KafkaShareStates: Sendable {
         _ group: String,
         _ partitions: [SharePartitionID],
         to writer: inout ByteWriter
-    ) throws(EncodingProblem) {
+    ) throws(EncodingError) {
         try writer.writeString(group, flexible: true)
         let topics = Dictionary(grouping: partitions, by: \.topicID)
             .sorted { ($0.key.high, $0.key.low) < ($1.key.high, $1.key.low) }

@@ -106,7 +106,7 @@ struct TopicFollowing: FollowedState {
         await context.cluster.metadata.waitForFellowNodes()
         let outcomes = try await context.outcomes(of: .link(.addTopics(linkID: link.id, mirrors)))
         return zip(mirrors, outcomes).filter { $1.code != .none }.map {
-            refusal(of: $0.topic.name, MetadataProblem($1))
+            refusal(of: $0.topic.name, MetadataError($1))
         }
     }
 

@@ -67,7 +67,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
     }
 
     /// Groups that are ticked.
-    var awakeCount: Int { manager.awakeCount }
+    var activeCount: Int { manager.activeCount }
 
     /// Starts a replica of each group.
     func start(groups: Int, membership: Membership) throws {
@@ -127,7 +127,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
 
     func stop() {
         isProposing = false
-        dispatcher.fallSilent()
+        dispatcher.stopHeartbeats()
         for replica in manager.all { replica.stop() }
     }
 

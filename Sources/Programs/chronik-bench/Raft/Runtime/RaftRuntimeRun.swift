@@ -13,7 +13,7 @@ struct RaftRuntimeRun {
         var nodes = 0
         var wire = MemoryWire.Counts()
         /// Replicas that were ticked when the time was over.
-        var awake = 0
+        var active = 0
 
         /// Of a core, for the whole process.
         var corePercent: Double { 100 * processorSeconds / max(1e-9, seconds) }
@@ -93,7 +93,7 @@ struct RaftRuntimeRun {
 
     private func measureIdle(_ trio: RaftTrio) async throws -> Idle {
         let before = trio.clock.monotonicNanoseconds
-        try await trio.fallSilent()
+        try await trio.waitUntilQuiesced()
         var figures = Idle(groups: groups)
         figures.nodes = trio.nodes.count
         figures.silenceSeconds = Self.seconds(since: before, trio)
@@ -105,7 +105,7 @@ struct RaftRuntimeRun {
         figures.seconds = Self.seconds(since: began, trio)
         figures.processorSeconds = ProcessorTime.now().since(processor).total
         figures.wire = trio.wire.counts.since(wire)
-        for node in trio.nodes { figures.awake += try await node.run { $0.awakeCount } }
+        for node in trio.nodes { figures.active += try await node.run { $0.activeCount } }
         return figures
     }
 

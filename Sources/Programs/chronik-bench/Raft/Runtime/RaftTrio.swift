@@ -7,7 +7,7 @@ import WriteAheadLog
 /// Three nodes of this process, each with a replica of every group.
 final class RaftTrio: Sendable {
     /// How long the groups may take to have leaders, and to fall silent.
-    private static let patience = Int64.seconds(120)
+    private static let timeout = Int64.seconds(120)
     private static let interval = Int64.milliseconds(20)
 
     let nodes: [RaftBenchNode]
@@ -96,19 +96,19 @@ final class RaftTrio: Sendable {
     }
 
     /// Waits until no group is ticked any more.
-    func fallSilent() async throws {
+    func waitUntilQuiesced() async throws {
         try await wait("groups do not fall silent") { [nodes] in
-            for node in nodes where try await node.run({ $0.awakeCount }) > 0 { return false }
+            for node in nodes where try await node.run({ $0.activeCount }) > 0 { return false }
             return true
         }
     }
 
     func pass(_ nanoseconds: Int64) async { await nodes[0].loop.sleep(nanoseconds: nanoseconds) }
 
-    private func wait(_ problem: String, until isDone: () async throws -> Bool) async throws {
-        let end = clock.monotonicNanoseconds + Self.patience
+    private func wait(_ failure: String, until isDone: () async throws -> Bool) async throws {
+        let end = clock.monotonicNanoseconds + Self.timeout
         while !(try await isDone()) {
-            guard clock.monotonicNanoseconds < end else { throw BenchError.raft(problem) }
+            guard clock.monotonicNanoseconds < end else { throw BenchError.raft(failure) }
             await pass(Self.interval)
         }
     }

@@ -5,7 +5,7 @@ import RaftRuntime
 ///
 /// The other nodes may be no better off: a group is tried again later each time, so that it does
 /// not travel in circles. Once there is room, nothing is remembered.
-struct DiskFullRetreat {
+struct DiskFullStepDown {
     private struct Attempts {
         var nextSweep: Int
         var pause: Int

@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// gRPC takes a moment, threads and memory to start; that happens with the first connection, on a
 /// thread where nobody waits for it.
-final class CallDoor: Sendable {
+final class CallListener: Sendable {
     private static let log = Logger("raft-calls")
 
     /// Relayed connections at once; more are closed.
@@ -29,7 +29,7 @@ final class CallDoor: Sendable {
 
     init(
         _ settings: WireSettings,
-        answers: CallAnswers,
+        responses: CallResponses,
         node: ClusterNode,
         delegate: any RaftTransportDelegate,
         security: CallSecurity? = nil,
@@ -40,7 +40,7 @@ final class CallDoor: Sendable {
         let service = RaftService(
             identity: ServiceIdentity(settings),
             handler: NodeCallHandler(node),
-            answers: answers,
+            responses: responses,
             delegate: delegate,
             authenticator: security,
             vouch: security?.vouch,

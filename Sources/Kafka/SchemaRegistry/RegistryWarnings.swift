@@ -1,7 +1,7 @@
 import JSONParsing
 
 /// What the log holds that cannot be served in full, for the node's health.
-struct RegistryProblems {
+struct RegistryWarnings {
     enum Reason {
         case malformed(offset: Int64)
         /// See ``RecordSequence/Verdict/unknown``.
@@ -64,11 +64,11 @@ struct RegistryProblems {
     }
 
     mutating func check(_ version: StoredVersion) {
-        flawed[version.place] = version.content.annotationProblem
+        flawed[version.place] = version.content.annotationError
     }
 
     mutating func check(config: ExactJSON?, of subject: String?) {
-        flawedConfigs[subject] = config.flatMap(RegistryConfig.problem).map {
+        flawedConfigs[subject] = config.flatMap(RegistryConfig.validationError).map {
             "the config of \(subject.map(Self.name) ?? "the registry"): \(Self.printable($0, 200))"
         }
     }

@@ -21,10 +21,10 @@ import Synchronization
 ///
 /// A directory that is not the one the cluster knows is no reason by itself: what this node has of
 /// the metadata may be old, and the caller the one who brings it what is new.
-final class Door: Sendable {
+final class InboundConnections: Sendable {
     enum Verdict {
         case admitted(replacing: [IncomingConnection])
-        case refused(HandshakeRefusal.Reason, rival: NodeLife?)
+        case refused(HandshakeRefusal.Reason, rival: PeerIncarnation?)
         /// The node is stopping and says nothing.
         case closed
     }
@@ -33,7 +33,7 @@ final class Door: Sendable {
         let connection: IncomingConnection
         let peer: ReplicaID
         let stream: UInt8
-        let life: NodeLife
+        let peerIncarnation: PeerIncarnation
     }
 
     private struct State {
@@ -49,7 +49,7 @@ final class Door: Sendable {
 
     private let maxUnfinished: Int
     /// Who is silent for so long may be followed by another life.
-    private let patience: Int64
+    private let timeout: Int64
     private let state = Mutex(State())
     /// Where connections go that speak HTTP/2, and what was read of them.
     let takesHTTP2: (@Sendable (AcceptedConnection, ByteSlice) -> Void)?
@@ -58,12 +58,12 @@ final class Door: Sendable {
 
     init(
         maxUnfinished: Int,
-        patience: Int64,
+        timeout: Int64,
         takesHTTP2: (@Sendable (AcceptedConnection, ByteSlice) -> Void)?,
         onArrival: @escaping @Sendable (ReplicaID) -> Void
     ) {
         self.maxUnfinished = maxUnfinished
-        self.patience = patience
+        self.timeout = timeout
         self.takesHTTP2 = takesHTTP2
         self.onArrival = onArrival
     }
@@ -83,7 +83,7 @@ final class Door: Sendable {
 
     func admit(_ connection: IncomingConnection, _ hello: Hello, now: Int64) -> Verdict {
         let peer = hello.caller.node
-        let life = hello.caller.life
+        let peerIncarnation = hello.caller.peerIncarnation
         let verdict = state.withLock { state -> Verdict in
             if state.isClosed { return .closed }
             guard state.peers.contains(peer) else { return .refused(.unknownPeer, rival: nil) }
@@ -91,12 +91,18 @@ final class Door: Sendable {
                 return .refused(.duplicateNode, rival: rival)
             }
             let isReplaced = { (guest: Guest) in
-                guest.peer == peer && (guest.stream == hello.stream || guest.life != life)
+                guest.peer == peer
+                    && (guest.stream == hello.stream || guest.peerIncarnation != peerIncarnation)
             }
             let replaced = state.guests.filter(isReplaced).map(\.connection)
             state.guests.removeAll(where: isReplaced)
             state.guests.append(
-                Guest(connection: connection, peer: peer, stream: hello.stream, life: life)
+                Guest(
+                    connection: connection,
+                    peer: peer,
+                    stream: hello.stream,
+                    peerIncarnation: peerIncarnation
+                )
             )
             return .admitted(replacing: replaced)
         }
@@ -110,14 +116,16 @@ final class Door: Sendable {
     }
 
     /// Another life of the caller's node that keeps it out.
-    private func rival(of hello: Hello, in state: State, now: Int64) -> NodeLife? {
-        let (peer, life) = (hello.caller.node, hello.caller.life)
-        let isKnown = !life.directory.isEmpty && state.directories[peer] == life.directory
+    private func rival(of hello: Hello, in state: State, now: Int64) -> PeerIncarnation? {
+        let (peer, peerIncarnation) = (hello.caller.node, hello.caller.peerIncarnation)
+        let isKnown =
+            !peerIncarnation.directory.isEmpty
+            && state.directories[peer] == peerIncarnation.directory
         return state.guests.first { guest in
-            guest.peer == peer && guest.life != life
-                && !(isKnown && guest.life.directory != life.directory)
-                && now - guest.connection.lastHeard.load(ordering: .relaxed) < patience
-        }?.life
+            guest.peer == peer && guest.peerIncarnation != peerIncarnation
+                && !(isKnown && guest.peerIncarnation.directory != peerIncarnation.directory)
+                && now - guest.connection.lastContact.load(ordering: .relaxed) < timeout
+        }?.peerIncarnation
     }
 
     /// Tells which data directory the cluster knows each node with.

@@ -9,7 +9,7 @@ import KafkaProtocol
 ///
 /// Whatever comes, every request is answered exactly once, every answer can be encoded in the
 /// version that was asked in, and a coordinator that reads the log has the same records.
-final class CoordinatorLife {
+final class CoordinatorRun {
     typealias Encoder = (GroupReply) throws -> Void
 
     private let shard: GroupCoordinatorShard

@@ -10,7 +10,7 @@ import Platform
 import Security
 
 /// The life of the process's node: started once, stopped once, on the first event loop.
-actor NodeLife: LoopActor, MembershipObserver {
+actor NodeLifecycle: LoopActor, MembershipObserver {
     nonisolated let loop: EventLoop
 
     private static let log = Logger("server")
@@ -18,7 +18,7 @@ actor NodeLife: LoopActor, MembershipObserver {
     private let platform: RealPlatform
     private let settings: Node.Settings
     private let logsKafkaReadyLine: Bool
-    private var admin: AdminDoor?
+    private var admin: AdminEndpoint?
     private var registry: RegistryServer?
     private var node: Node?
     private var isStopping = false
@@ -32,7 +32,7 @@ actor NodeLife: LoopActor, MembershipObserver {
 
     /// Opens the door, then starts the node.
     nonisolated func begin(
-        opening open: @escaping @Sendable () async throws -> (AdminDoor?, RegistryServer?)
+        opening open: @escaping @Sendable () async throws -> (AdminEndpoint?, RegistryServer?)
     ) {
         Task(executorPreference: loop) { await self.start(open) }
     }
@@ -43,8 +43,8 @@ actor NodeLife: LoopActor, MembershipObserver {
         Task(executorPreference: loop) { await self.stopAsRemoved() }
     }
 
-    nonisolated func nodeWasRefused(_ problem: NodeProblem) {
-        Self.log.error("the broker cannot start: \(problem)")
+    nonisolated func nodeWasRefused(_ failure: NodeError) {
+        Self.log.error("the broker cannot start: \(failure)")
         Task(executorPreference: loop) { await self.end(1) }
     }
 
@@ -62,7 +62,7 @@ actor NodeLife: LoopActor, MembershipObserver {
     private func stopAsRemoved() async {
         guard node != nil else {
             Self.log.error(
-                "the broker cannot start: \(NodeProblem.removed(settings.broker.nodeID))"
+                "the broker cannot start: \(NodeError.removed(settings.broker.nodeID))"
             )
             end(1)
         }
@@ -71,7 +71,7 @@ actor NodeLife: LoopActor, MembershipObserver {
     }
 
     private func start(
-        _ openDoor: @Sendable () async throws -> (AdminDoor?, RegistryServer?)
+        _ openListener: @Sendable () async throws -> (AdminEndpoint?, RegistryServer?)
     ) async {
         let began = loop.clock.monotonicNanoseconds
         Self.log.info(
@@ -80,7 +80,7 @@ actor NodeLife: LoopActor, MembershipObserver {
         )
         ServiceManager.notify(.starting)
         do {
-            (admin, registry) = try await openDoor()
+            (admin, registry) = try await openListener()
         } catch let error as ConfigurationError {
             ChronikServer.printError(error.message)
             end(ConfigurationError.exitCode)

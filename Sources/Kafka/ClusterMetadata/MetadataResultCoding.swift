@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import KafkaWire
 
-extension MetadataAnswer {
+extension MetadataResult {
     private static let version: UInt8 = 0
 
     private enum Kind: UInt8 {
@@ -87,7 +87,7 @@ extension MetadataAnswer {
 }
 
 extension ByteWriter {
-    fileprivate mutating func write(_ outcome: MetadataAnswer.Outcome) {
+    fileprivate mutating func write(_ outcome: MetadataResult.Outcome) {
         write(outcome.code.rawValue)
         // A message quotes what was asked for, which may be longer than a text can be.
         write(optionalText: outcome.message.map { $0.utf8.count < 4096 ? $0 : $0.shortened })
@@ -99,9 +99,9 @@ extension String {
 }
 
 extension ByteReader {
-    fileprivate mutating func readOutcome() throws(MalformedBytes) -> MetadataAnswer.Outcome {
+    fileprivate mutating func readOutcome() throws(MalformedBytes) -> MetadataResult.Outcome {
         let raw: Int16 = try read()
         guard let code = ErrorCode(rawValue: raw) else { throw .unsupportedVersion(raw) }
-        return MetadataAnswer.Outcome(code, try readOptionalText())
+        return MetadataResult.Outcome(code, try readOptionalText())
     }
 }

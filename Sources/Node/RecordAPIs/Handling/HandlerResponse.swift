@@ -2,7 +2,7 @@ import KafkaMessages
 import KafkaServer
 
 /// Where the answer to a request goes.
-package struct Answer<Request: KafkaRequest>: Sendable {
+package struct HandlerResponse<Request: KafkaRequest>: Sendable {
     package let pending: PendingResponse
     package let version: Int16
     package let correlationID: Int32

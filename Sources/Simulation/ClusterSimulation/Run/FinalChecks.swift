@@ -9,7 +9,7 @@ import Operations
 import Platform
 
 /// The questions asked once everything is mended.
-final class Finale: @unchecked Sendable {
+final class FinalChecks: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let world: ClusterWorld
     private let client: KafkaClient
@@ -35,7 +35,7 @@ final class Finale: @unchecked Sendable {
     /// Returns once every partition has a leader that all name, and its replicas end alike.
     func awaitEqual() async {
         while let reason = await difference() {
-            if reason != state { world.tell("not yet whole: \(reason)") }
+            if reason != state { world.narrate("not yet whole: \(reason)") }
             state = reason
             await client.pause(upTo: .seconds(1))
         }
@@ -50,7 +50,7 @@ final class Finale: @unchecked Sendable {
             lines.append("\(odd) on node \(node.id): \(line)")
             let partition = node.image.topic(odd.topic)?.partitions
                 .first { $0.index == odd.partition }
-            let known = partition.map { "founders \($0.founders), \($0.assignment)" }
+            let known = partition.map { "founders \($0.initialVoters), \($0.assignment)" }
             lines.append("node \(node.id) knows of it: \(known ?? "nothing")")
         }
         return lines
@@ -66,12 +66,12 @@ final class Finale: @unchecked Sendable {
 
     /// All partitions as a node has them; `nil` when one has no leader.
     private func partitions(at node: Int32) async -> [Partition]? {
-        guard let answer = await client.refresh(at: node) else { return nil }
+        guard let response = await client.refresh(at: node) else { return nil }
         var found: [Partition] = []
         let whole = world.nodes.filter {
             nodes.contains($0.id) && (!$0.isReplaced || $0.replacesEmptyDisk) && !$0.isRolledBack
         }.map(\.id)
-        for topic in answer.topics {
+        for topic in response.topics {
             guard let name = topic.name else { continue }
             for part in topic.partitions {
                 let place = TopicPartition(topic: name, partition: part.partitionIndex)
@@ -172,7 +172,7 @@ final class Finale: @unchecked Sendable {
                     || (client.loop.clock.monotonicNanoseconds < deadline && isDirty(events, place))
                 previous = found.map(\.batches)
             }
-            guard isWhole, !isCleaning, Set(found.map(\.high)).count == 1 || round >= Self.patience
+            guard isWhole, !isCleaning, Set(found.map(\.high)).count == 1 || round >= Self.timeout
             else {
                 await client.pause(upTo: .seconds(1))
                 // A replica may have been about to leave.
@@ -213,7 +213,7 @@ final class Finale: @unchecked Sendable {
         }
     }
 
-    private static let patience = 20
+    private static let timeout = 20
     /// Within this time, idle compacted partitions must be clean to their ends.
     private static let cleaningTime = Int64.seconds(120)
 
@@ -239,9 +239,9 @@ final class Finale: @unchecked Sendable {
 
     private func readTopics() async {
         while true {
-            if let answer = await client.refresh(at: nodes[0]) {
+            if let response = await client.refresh(at: nodes[0]) {
                 world.record(
-                    .topics(answer.topics.map { ($0.name ?? "", $0.partitions.count) })
+                    .topics(response.topics.map { ($0.name ?? "", $0.partitions.count) })
                 )
                 return
             }
@@ -253,11 +253,11 @@ final class Finale: @unchecked Sendable {
         while true {
             var request = FindCoordinatorRequest()
             request.key = group
-            let answer = await client.ask(nodes[0], request, version: 2)
-            if let answer, answer.errorCode == 0,
+            let response = await client.ask(nodes[0], request, version: 2)
+            if let response, response.errorCode == 0,
                 await CommittedOffsets.ask(
                     client,
-                    answer.nodeId,
+                    response.nodeId,
                     group: group,
                     places,
                     process: client.name

@@ -12,7 +12,7 @@ import TLS
 
 /// The admin server of the process: it listens before the node starts, and says that it is not
 /// ready until it is.
-struct AdminDoor: Sendable {
+struct AdminEndpoint: Sendable {
     /// Unlike a `ConfigurationError` it may pass, so a service manager should try again.
     struct ListenError: Error, CustomStringConvertible {
         let description: String
@@ -33,7 +33,7 @@ struct AdminDoor: Sendable {
     static func open(
         _ configuration: ServerConfiguration,
         on platform: RealPlatform
-    ) async throws -> AdminDoor? {
+    ) async throws -> AdminEndpoint? {
         guard case .at(let address) = configuration.adminAddress else { return nil }
         let routes = AdminRoutes(
             token: try configuration.readAdminToken().flatMap(AdminToken.init),
@@ -47,7 +47,7 @@ struct AdminDoor: Sendable {
             let worker =
                 configuration.adminTakesPasswords
                 ? platform.makeWorker(name: "admin-passwords") : nil
-            return AdminDoor(
+            return AdminEndpoint(
                 routes: routes,
                 server: server,
                 tls: tls,

@@ -27,7 +27,7 @@ struct FoundRecord: Equatable, Sendable {
 }
 
 /// A log from its opening to its end, on a machine that moves when it is told to.
-final class LogLife {
+final class LogRun {
     let machine = ManualMachine()
     let log: GroupCommitWAL
     private(set) var found: [FoundRecord] = []
@@ -91,7 +91,7 @@ final class LogLife {
         }
         if closing { close() }
         do throws(WALError) {
-            let again = try LogLife(files, seed: 2)
+            let again = try LogRun(files, seed: 2)
             require(
                 again.found == found + [FoundRecord(record)],
                 "\(found.count) records and one more became \(again.found.count)"

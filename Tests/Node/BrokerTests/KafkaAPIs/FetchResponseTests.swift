@@ -7,7 +7,7 @@ import Simulator
 import Testing
 
 /// What a fetch returns, beside Kafka's behaviour.
-@Suite struct FetchAnswerTests {
+@Suite struct FetchResponseTests {
     /// The lengths of the values in each partition; the partitions alternate between two loops.
     private static let values: [[Int]] = [
         [], [], [5_000, 10], [5_000, 10], [10, 10], [10, 10], [400, 400, 400], [400, 400, 400],

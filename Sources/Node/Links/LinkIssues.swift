@@ -3,7 +3,7 @@ import KafkaWire
 import Synchronization
 
 /// What the metadata leader's work on each link has run into, for the status and the health.
-final class ProblemBoard: Sendable {
+final class LinkIssues: Sendable {
     struct Entry: Sendable {
         var ofFollower: [String] = []
         var ofCutOver: [String] = []
@@ -12,7 +12,7 @@ final class ProblemBoard: Sendable {
         /// When the source last answered a whole round, in milliseconds since 1970.
         var followedAt: Int64?
 
-        var problems: [String] { ofCutOver + ofFollower }
+        var issues: [String] { ofCutOver + ofFollower }
     }
 
     private let entries = Mutex<[KafkaUUID: Entry]>([:])

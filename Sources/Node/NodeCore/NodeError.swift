@@ -2,10 +2,10 @@ import ClusterMetadata
 import KafkaMessages
 
 /// Why a node cannot serve.
-package enum NodeProblem: Error, CustomStringConvertible {
-    case notRegistered(Int32, MetadataProblem)
+package enum NodeError: Error, CustomStringConvertible {
+    case notRegistered(Int32, MetadataError)
     case logLost(Int32, directory: KafkaUUID)
-    case noBootstrapUser(MetadataProblem)
+    case noBootstrapUser(MetadataError)
     /// With the cause and the remedy.
     case unreadableMetadata(String)
     case forkedMetadata(Int32)
@@ -28,8 +28,8 @@ package enum NodeProblem: Error, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .notRegistered(let id, let problem):
-            "node \(id) could not register in the cluster: \(problem.message) (\(problem.code))"
+        case .notRegistered(let id, let failure):
+            "node \(id) could not register in the cluster: \(failure.message) (\(failure.code))"
         case .foreignDirectory(let id, let own, let others):
             """
             the data directory of node \(id) belongs to cluster \(Self.name(own)), but the other \
@@ -66,8 +66,8 @@ package enum NodeProblem: Error, CustomStringConvertible {
             node \(id) cannot read or write its log of the metadata: \(error). Fix the disk and start \
             the node again; if that fails too, run `chronik-server inspect`
             """
-        case .noBootstrapUser(let problem):
-            "the user of bootstrap.user.file cannot be created: \(problem.message)"
+        case .noBootstrapUser(let failure):
+            "the user of bootstrap.user.file cannot be created: \(failure.message)"
         case .featureLevel(let finalized, let id, let supported):
             finalized.refusal(of: id, supports: supported)
         case .logLost(let id, let directory):

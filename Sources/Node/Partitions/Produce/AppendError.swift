@@ -2,7 +2,7 @@ import KafkaProtocol
 import RaftRuntime
 
 /// Why a batch was not appended.
-package struct AppendProblem: Error {
+package struct AppendError: Error {
     package let code: ErrorCode
     package let message: String?
 

@@ -19,32 +19,36 @@ extension RaftReplicaManager {
 
     // MARK: A full disk
 
-    private static let roomNanoseconds = Int64.milliseconds(100)
+    private static let freeSpaceCheckInterval = Int64.milliseconds(100)
     /// Of those that waited, so much is written at once: there may be little room yet.
     private static let releasedBytes = 1 << 20
 
     /// Looks at the replica again once there is room.
-    func waitForRoom(_ replica: PartitionReplica) {
-        guard !replica.waitsForRoom else { return }
-        replica.waitsForRoom = true
-        waitingForRoom.append(replica)
-        if waitingForRoom.count == 1 { lookForRoom(after: Self.roomNanoseconds) }
+    func waitForFreeSpace(_ replica: PartitionReplica) {
+        guard !replica.waitsForFreeSpace else { return }
+        replica.waitsForFreeSpace = true
+        waitingForFreeSpace.append(replica)
+        if waitingForFreeSpace.count == 1 { checkFreeSpace(after: Self.freeSpaceCheckInterval) }
     }
 
-    private func lookForRoom(after delay: Int64) {
+    private func checkFreeSpace(after delay: Int64) {
         _ = loop.schedule(after: delay) { [weak self] in
             guard let self else { return }
-            guard wal.pressure < .diskLow else { return lookForRoom(after: Self.roomNanoseconds) }
+            guard wal.pressure < .diskLow else {
+                return checkFreeSpace(after: Self.freeSpaceCheckInterval)
+            }
             var (count, bytes) = (0, 0)
-            while count < waitingForRoom.count, bytes < Self.releasedBytes {
-                let replica = waitingForRoom[count]
-                replica.waitsForRoom = false
+            while count < waitingForFreeSpace.count, bytes < Self.releasedBytes {
+                let replica = waitingForFreeSpace[count]
+                replica.waitsForFreeSpace = false
                 bytes += replica.walStorage?.staged.payloadBytes ?? 0
                 replica.markDirty()
                 count += 1
             }
-            waitingForRoom.removeFirst(count)
-            if !waitingForRoom.isEmpty { lookForRoom(after: Self.roomNanoseconds / 10) }
+            waitingForFreeSpace.removeFirst(count)
+            if !waitingForFreeSpace.isEmpty {
+                checkFreeSpace(after: Self.freeSpaceCheckInterval / 10)
+            }
         }
     }
 }

@@ -11,7 +11,7 @@ import Simulator
 import WriteAheadLog
 
 /// Makes trouble, and ends it after a while.
-final class Troubles {
+final class FaultInjector {
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
     private let faults: [ClusterFaults]
@@ -22,11 +22,11 @@ final class Troubles {
     private(set) var counts: [(name: String, count: Int)]
     /// Nodes of which it was said that they do not start.
     private var complaints: Set<Int32> = []
-    private lazy var upsets = Upsets(world) { [unowned self] in self.tell($0) }
-    private lazy var upgrades = Upgrades(world) { [unowned self] in self.tell($0) }
-    private lazy var fileDamage = FileDamage(world) { [unowned self] in self.tell($0) }
+    private lazy var targeted = TargetedFaults(world) { [unowned self] in self.narrate($0) }
+    private lazy var upgrades = Upgrades(world) { [unowned self] in self.narrate($0) }
+    private lazy var fileDamage = FileDamage(world) { [unowned self] in self.narrate($0) }
     private(set) lazy var interruptedWrites = InterruptedWrites(world) { [unowned self] in
-        self.tell($0)
+        self.narrate($0)
     }
     private(set) lazy var diskMistakes = DiskMistakes(world, self)
     /// Nodes whose disk could not be written or read, and the life that met it.
@@ -55,18 +55,18 @@ final class Troubles {
             after(draw(0, .seconds(2))) { [self] in make(fault) }
         }
         if faults.contains(.upgrades) { upgrades.watch() }
-        if faults.contains(.upsets), world.origin != nil { upsets.beginRestore() }
-        if faults.contains(.upsets), world.plan.link != nil { upsets.beginLink() }
+        if faults.contains(.targeted), world.origin != nil { targeted.beginRestore() }
+        if faults.contains(.targeted), world.plan.link != nil { targeted.beginLink() }
         world.bucket?.faults.begin(in: world) { [weak self] in
             self?.count($0)
-            self?.tell($1)
+            self?.narrate($1)
         }
     }
 
     /// Checks elections and lost log ends from inside the nodes, and times targeted faults.
     func watchMarks() {
-        let troubles = Handed(self)
-        CoverageMark.watch { troubles.value.met($0, $1, $2) }
+        let injector = Handed(self)
+        CoverageMark.watch { injector.value.met($0, $1, $2) }
     }
 
     private static let marksOfDamage: [CoverageMark] = [
@@ -85,11 +85,11 @@ final class Troubles {
         guard let node = world.nodes.first(where: \.isInTurn) else { return }
         if mark == .electionWon { world.electionWon(by: node, group: a, term: b) }
         if mark == .electionWon, node.isMisplaced {
-            world.report(.wrongAnswer, "node \(node.id) has won an election on a wrong disk")
+            world.report(.wrongResponse, "node \(node.id) has won an election on a wrong disk")
         }
         if mark == .changeNotFetched {
             world.report(
-                .wrongAnswer,
+                .wrongResponse,
                 "node \(node.id): a fetch session misses a change of group \(a)"
             )
         }
@@ -98,7 +98,7 @@ final class Troubles {
         if mark == .logEndLost { world.logEndLost(by: node, of: a) }
         if Self.marksOfDamage.contains(mark) { world.damageFound(by: node, mark, group: a) }
         guard isOn else { return }
-        upsets.met(mark, at: node)
+        targeted.met(mark, at: node)
         interruptedWrites.met(mark, at: node, group: a)
     }
 
@@ -131,13 +131,13 @@ final class Troubles {
         // One that cannot write asks the others to start again, too.
         guard world.faults.isDisjoint(with: [.fullDisks, .syncErrors, .readErrors]),
             !world.faults.damagesWAL, world.origin == nil || !world.faults.contains(.objectDamage),
-            !node.isMisplaced, let problem = node.problem, complaints.insert(node.id).inserted
+            !node.isMisplaced, let failure = node.failure, complaints.insert(node.id).inserted
         else { return }
-        world.report(.notConverged, "node \(node.id) does not start: \(problem)")
+        world.report(.notConverged, "node \(node.id) does not start: \(failure)")
     }
 
-    private func tell(_ line: String) {
-        world.tell(line)
+    private func narrate(_ line: String) {
+        world.narrate(line)
         world.record(.fault(line))
     }
 
@@ -169,48 +169,48 @@ final class Troubles {
         if ClusterFaults.diskMistakes.contains(fault) { return diskMistakes.make(fault) }
         count(fault)
         switch fault {
-        case .clogs, .slowLinks, .losses, .resets, .partitions, .oneWay: troubleNetwork(fault)
+        case .clogs, .slowLinks, .losses, .resets, .partitions, .oneWay: injectNetworkFault(fault)
         case .syncErrors, .readErrors, .fullDisks, .damage, .newestWAL, .wipes, .tornFlushes:
-            troubleDisk(fault)
+            injectDiskFault(fault)
         case .segmentDamage, .indexDamage, .checkpointDamage: fileDamage.begin(fault)
-        case .emptyDisks, .damagedSurvivors: troubleDisk(.wipes)
-        case .upsets: upsets.begin()
-        case .unequalSettings: UnequalSettings.begin(in: world, &generator).map(tell)
-        case .wrongSettings, .wrongClock: WrongNode.begin(fault, in: world, &generator).map(tell)
+        case .emptyDisks, .damagedSurvivors: injectDiskFault(.wipes)
+        case .targeted: targeted.begin()
+        case .unequalSettings: UnequalSettings.begin(in: world, &generator).map(narrate)
+        case .wrongSettings, .wrongClock: WrongNode.begin(fault, in: world, &generator).map(narrate)
         case .interruptedWrites: interruptedWrites.begin()
         case .upgrades: upgrades.begin()
-        default: troubleProcess(fault)
+        default: injectProcessFault(fault)
         }
     }
 
     // MARK: The network
 
-    private func troubleNetwork(_ fault: ClusterFaults) {
+    private func injectNetworkFault(_ fault: ClusterFaults) {
         let link = someLink()
         let long = draw(.milliseconds(200), .seconds(12))
         switch fault {
         case .clogs:
             let delay = draw(.milliseconds(1), .milliseconds(400))
-            tell("\(link.from) to \(link.to) takes \(delay / 1_000_000) ms longer")
+            narrate("\(link.from) to \(link.to) takes \(delay / 1_000_000) ms longer")
             network.clog(from: link.from, to: link.to, by: delay)
             after(long) { [self] in network.clog(from: link.from, to: link.to, by: 0) }
         case .slowLinks:
             let rate = (16 << 10) << generator.below(6)
-            tell("\(link.from) to \(link.to) carries \(rate >> 10) KiB/s")
+            narrate("\(link.from) to \(link.to) carries \(rate >> 10) KiB/s")
             network.limit(bytesPerSecond: rate, from: link.from, to: link.to)
             after(long) { [self] in network.limit(bytesPerSecond: nil, from: link.from, to: link.to)
             }
         case .losses:
             let pieces = 2 + generator.below(50)
-            tell("one of \(pieces) pieces is lost from \(link.from) to \(link.to)")
+            narrate("one of \(pieces) pieces is lost from \(link.from) to \(link.to)")
             network.lose(oneOf: pieces, from: link.from, to: link.to)
             after(long) { [self] in network.lose(oneOf: nil, from: link.from, to: link.to) }
         case .resets:
             guard generator.chance(1, in: 2) else {
-                tell("connections of \(link.from) and \(link.to) break")
+                narrate("connections of \(link.from) and \(link.to) break")
                 return network.reset(link.from, link.to)
             }
-            tell("connections of \(link.from) and \(link.to) break one by one")
+            narrate("connections of \(link.from) and \(link.to) break one by one")
             if generator.chance(1, in: 2) {
                 network.clog(
                     from: link.from,
@@ -221,14 +221,14 @@ final class Troubles {
             }
             breakOne(of: link, left: 1 + generator.below(30))
         case .oneWay:
-            tell("nothing comes from \(link.from) to \(link.to)")
+            narrate("nothing comes from \(link.from) to \(link.to)")
             network.cutOff(from: link.from, to: link.to)
             after(long) { [self] in heal(link.from, link.to) }
         default:
             let alone = someNodeOrLeader.host
             let others = hosts.filter { $0 != alone }
             let cut = generator.chance(1, in: 2) ? others : others.filter { $0 != "clients" }
-            tell("\(alone) is cut off from \(cut.joined(separator: ", "))")
+            narrate("\(alone) is cut off from \(cut.joined(separator: ", "))")
             for other in cut { network.partition(alone, other) }
             after(long) { [self] in for other in cut { heal(alone, other) } }
         }
@@ -246,12 +246,12 @@ final class Troubles {
     private func heal(_ a: String, _ b: String) {
         if generator.chance(1, in: 3) { network.reset(a, b) }
         network.heal(a, b)
-        world.tell("\(a) and \(b) reach each other")
+        world.narrate("\(a) and \(b) reach each other")
     }
 
     // MARK: Processes
 
-    private func troubleProcess(_ fault: ClusterFaults) {
+    private func injectProcessFault(_ fault: ClusterFaults) {
         let node = someNodeOrLeader
         if tearsCommits(of: node, by: fault) { return }
         switch fault {
@@ -259,11 +259,11 @@ final class Troubles {
             // At times for longer than the others leave their connections open.
             let long = draw(.milliseconds(50), .seconds(generator.chance(1, in: 3) ? 12 : 4))
             guard node.isRunning else { return }
-            tell("node \(node.id) stands still for \(long / 1_000_000) ms")
+            narrate("node \(node.id) stands still for \(long / 1_000_000) ms")
             node.platform?.pause(for: long)
         case .kills:
             guard node.isRunning else { return }
-            tell("node \(node.id) is killed")
+            narrate("node \(node.id) is killed")
             node.kill()
             // Whoever watches the process may be quick: it comes back into the same election.
             if generator.chance(1, in: 3) {
@@ -275,13 +275,13 @@ final class Troubles {
         case .blackouts: cutPower(of: world.nodes.filter { $0.state != .lost })
         case .restarts:
             guard node.isUp else { return }
-            tell("node \(node.id) is stopped")
+            narrate("node \(node.id) is stopped")
             node.stop()
         case .drift:
             guard let platform = node.platform else { return }
             world.clocks = max(world.clocks, .drifted)
             node.changeClock { $0.clockDrift = draw(-100_000, 100_000) }
-            tell("node \(node.id)'s clock runs \(platform.clockDrift) millionths fast")
+            narrate("node \(node.id)'s clock runs \(platform.clockDrift) millionths fast")
         default:
             jumpClock(of: node)
         }
@@ -292,12 +292,12 @@ final class Troubles {
         var jump = draw(-3_600_000, 3_600_000)
         // A jump of seconds leaves the due times of jobs something to check.
         if world.shares != nil, generator.chance(1, in: 2) { jump /= 1_000 }
-        tell("node \(node.id)'s clock jumps by \(jump) ms")
+        narrate("node \(node.id)'s clock jumps by \(jump) ms")
         world.clocks = .jumped
         node.changeClock { $0.wallOffsetMilliseconds += jump }
         guard world.shares != nil, generator.chance(1, in: 2) else { return }
         after(draw(0, .seconds(3))) { [self] in
-            tell("node \(node.id)'s clock is corrected")
+            narrate("node \(node.id)'s clock is corrected")
             node.correctClock()
         }
     }
@@ -307,7 +307,7 @@ final class Troubles {
         guard world.shape.overlapsCommits, fault == .kills || fault == .powerCuts, node.isUp,
             node.disk.failure == nil, generator.chance(1, in: fault == .kills ? 4 : 2)
         else { return false }
-        TornCommits.arm(node, losesPower: fault == .powerCuts) { [weak self] in self?.tell($0) }
+        TornCommits.arm(node, losesPower: fault == .powerCuts) { [weak self] in self?.narrate($0) }
         after(.seconds(3)) { node.disk.failure = nil }
         return true
     }
@@ -315,7 +315,7 @@ final class Troubles {
     private func cutPower(of nodes: [SimulatedNode]) {
         let on = nodes.filter(\.isRunning)
         guard !on.isEmpty else { return }
-        tell("nodes \(on.map(\.id)) lose their power")
+        narrate("nodes \(on.map(\.id)) lose their power")
         for node in on { node.cutPower() }
     }
 
@@ -327,7 +327,7 @@ final class Troubles {
         return !hasDamaged
     }
 
-    private func troubleDisk(_ fault: ClusterFaults) {
+    private func injectDiskFault(_ fault: ClusterFaults) {
         let node = someNode
         switch fault {
         case .syncErrors:
@@ -335,13 +335,13 @@ final class Troubles {
             for node in generator.chance(1, in: 4) ? world.nodes : [node] { failSync(node) }
         case .fullDisks:
             guard node.isUp, node.disk.capacity == .max else { return }
-            tell("node \(node.id)'s disk is full")
+            narrate("node \(node.id)'s disk is full")
             node.disk.capacity = node.disk.usedBytes + generator.below(64 << 10)
             world.filledDisks.insert(node.id)
             world.diskFullUntil = simulation.clock.now + .seconds(12)
             after(draw(.seconds(1), .seconds(12))) { [self] in
                 node.disk.capacity = .max
-                world.tell("node \(node.id)'s disk has room")
+                world.narrate("node \(node.id)'s disk has room")
             }
         case .readErrors: failReads(node)
         case .tornFlushes: tearFlush(node)
@@ -355,7 +355,7 @@ final class Troubles {
                 return
             }
             hasDamaged = true
-            tell("node \(node.id)'s disk is wiped")
+            narrate("node \(node.id)'s disk is wiped")
             node.wipe()
             // The cluster must not take it back by itself: what it had promised is gone.
             after(draw(.milliseconds(100), .seconds(5))) { if node.state == .lost { node.start() } }
@@ -377,12 +377,12 @@ final class Troubles {
         node.mayBeReplaced = true
         Task(executorPreference: loop) {
             let outcome = await admin.replaceNode(handed.value.1.id)
-            let (troubles, node) = handed.value
+            let (injector, node) = handed.value
             if case .refused = outcome { node.mayBeReplaced = false }
             guard outcome == .done, node.state == .lost else {
-                return troubles.after(.seconds(1)) { troubles.replace(node) }
+                return injector.after(.seconds(1)) { injector.replace(node) }
             }
-            troubles.tell("node \(node.id) is replaced")
+            injector.narrate("node \(node.id) is replaced")
             node.beReplaced()
             node.start()
         }
@@ -391,9 +391,9 @@ final class Troubles {
     /// The next fdatasync of the log fails; an operator notices after a while.
     private func failSync(_ node: SimulatedNode) {
         guard node.isUp, node.disk.failure == nil else { return }
-        tell("an fdatasync of node \(node.id) is to fail")
+        narrate("an fdatasync of node \(node.id) is to fail")
         let disk = node.disk
-        let life = node.incarnation
+        let incarnation = node.incarnation
         disk.failure = { [weak disk, weak self] operation, path in
             guard operation == .sync, path.hasPrefix("/data/wal/"), path.hasSuffix(".wal") else {
                 return nil
@@ -404,8 +404,8 @@ final class Troubles {
         }
         after(draw(.milliseconds(500), .seconds(6))) { [self] in
             disk.failure = nil
-            guard node.incarnation == life, node.isRunning else { return }
-            tell("node \(node.id) is killed for its failed log")
+            guard node.incarnation == incarnation, node.isRunning else { return }
+            narrate("node \(node.id) is killed for its failed log")
             node.kill()
         }
     }
@@ -416,7 +416,7 @@ final class Troubles {
         guard node.isUp, node.disk.failure == nil, !paths.isEmpty else { return }
         let path = paths[generator.below(paths.count)]
         let share = 1 + generator.below(3)
-        tell("one of \(share) reads of \(path) of node \(node.id) fails")
+        narrate("one of \(share) reads of \(path) of node \(node.id) fails")
         world.noteDamage(on: node)
         let disk = node.disk
         var dice = generator.fork()
@@ -429,7 +429,7 @@ final class Troubles {
             disk.failure = nil
             // Replicas that met it stay offline until they are started again.
             guard mustRestart(node) else { return }
-            tell("node \(node.id) is killed for what it could not read")
+            narrate("node \(node.id) is killed for what it could not read")
             node.kill()
         }
     }
@@ -441,7 +441,7 @@ final class Troubles {
         guard !files.isEmpty else { return }
         hasDamaged = true
         let path = files[generator.below(files.count)]
-        tell("node \(node.id) is killed, and \(path) damaged")
+        narrate("node \(node.id) is killed, and \(path) damaged")
         node.kill()
         world.noteDamage(on: node)
         let hadMetadata = node.logHasMetadata
@@ -458,7 +458,7 @@ final class Troubles {
     }
 
     private func wipeAndReplace(_ node: SimulatedNode) {
-        tell("node \(node.id)'s log is gone, and its disk is wiped")
+        narrate("node \(node.id)'s log is gone, and its disk is wiped")
         node.wipe()
         after(.seconds(1)) { [self] in replace(node) }
     }
@@ -479,7 +479,7 @@ final class Troubles {
             }
         }
         world.noteDamage(on: node)
-        tell("\(path) of node \(node.id) \(FileDamage.damage(path, on: node.disk, &generator))")
+        narrate("\(path) of node \(node.id) \(FileDamage.damage(path, on: node.disk, &generator))")
         node.onLogGone = { [unowned self, unowned node] in
             if !node.logHasMetadata { wipeAndReplace(node) }
         }
@@ -489,11 +489,11 @@ final class Troubles {
         guard node.isRunning, node.disk.failure == nil else { return }
         let aimsAtSharedSync = !world.widePlaces.isEmpty && generator.chance(2, in: 3)
         TornFlushes.arm(node, atSharedSync: aimsAtSharedSync, &generator) { [weak self] in
-            self?.tell($0)
+            self?.narrate($0)
         }
         // A stop flushes all partitions in one round.
         if node.isUp, generator.chance(1, in: 3) {
-            tell("node \(node.id) is stopped")
+            narrate("node \(node.id) is stopped")
             node.stop()
         }
         after(draw(.seconds(2), .seconds(6))) { node.disk.failure = nil }
@@ -523,10 +523,10 @@ final class Troubles {
     }
 
     /// Everything works again from now on.
-    func mend() {
+    func heal() {
         isOn = false
-        world.isMended = true
-        upsets.end()
+        world.isHealed = true
+        targeted.end()
         UnequalSettings.end(in: world)
         WrongNode.end(in: world)
         world.bucket?.faults.end()
@@ -547,7 +547,7 @@ final class Troubles {
             node.disk.failure = nil
         }
         diskMistakes.end()
-        world.tell("everything is mended")
+        world.narrate("everything is mended")
     }
 }
 

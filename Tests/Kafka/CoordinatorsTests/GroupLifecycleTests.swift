@@ -4,14 +4,14 @@ import KafkaMessages
 import KafkaProtocol
 import Testing
 
-@Suite struct GroupLifeTests {
+@Suite struct GroupLifecycleTests {
     private let coordinator = Coordinator()
 
     // MARK: Deleting
 
     @Test func `only a group without members can be deleted`() throws {
         #expect(try coordinator.deleted(coordinator.delete()) == .groupIdNotFound)
-        let member = try coordinator.formGroup([Joiner()])[0]
+        let member = try coordinator.formGroup([JoiningMember()])[0]
         coordinator.askToCommit([("t", 0, 5)], member: member.id, generation: 1)
         #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
         coordinator.leave(member.id)
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test func `a group somebody is about to join is not deleted`() throws {
-        coordinator.join(Joiner(version: 9))
+        coordinator.join(JoiningMember(version: 9))
         #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
     }
 
@@ -71,7 +71,7 @@ import Testing
         coordinator.askToCommit([("t", 0, 5)])
         coordinator.commitsAtOnce = false
         let deletion = coordinator.delete()
-        let joining = coordinator.join(Joiner())
+        let joining = coordinator.join(JoiningMember())
         coordinator.commit()
         #expect(try coordinator.deleted(deletion) == ErrorCode.none)
         let id = try coordinator.joined(joining).memberId
@@ -86,7 +86,7 @@ import Testing
 
     @Test func `a group is described through its life`() throws {
         #expect(coordinator.shard.describe("g").groupState == "Dead")
-        let first = try coordinator.joined(coordinator.join(Joiner(client: "one"))).memberId
+        let first = try coordinator.joined(coordinator.join(JoiningMember(client: "one"))).memberId
         var description = coordinator.shard.describe("g")
         #expect(description.groupState == "CompletingRebalance" && description.protocolData == "")
         try coordinator.syncAll([Member(id: first, generation: 1)])
@@ -97,7 +97,7 @@ import Testing
         #expect(description.members[0].clientHost == "/host")
         #expect(description.members[0].memberMetadata == ByteSlice("r"))
         #expect(description.members[0].memberAssignment == ByteSlice("of " + first))
-        coordinator.join(Joiner(instance: "i"))
+        coordinator.join(JoiningMember(instance: "i"))
         description = coordinator.shard.describe("g")
         #expect(description.groupState == "PreparingRebalance")
         #expect(description.members.map(\.groupInstanceId) == [nil, "i"])
@@ -106,9 +106,9 @@ import Testing
     }
 
     @Test func `the list has every group with its type and state, sorted`() throws {
-        _ = try coordinator.formGroup([Joiner(group: "b")])
+        _ = try coordinator.formGroup([JoiningMember(group: "b")])
         coordinator.askToCommit([("t", 0, 5)], group: "c")
-        coordinator.join(Joiner(group: "a", type: "connect"))
+        coordinator.join(JoiningMember(group: "a", type: "connect"))
         let list = coordinator.shard.list()
         #expect(list.map(\.id) == ["a", "b", "c"])
         #expect(list.map(\.protocolType) == ["connect", "consumer", ""])
@@ -116,7 +116,7 @@ import Testing
     }
 
     @Test func `a group whose only member never came back with its id is gone`() {
-        coordinator.join(Joiner(version: 9))
+        coordinator.join(JoiningMember(version: 9))
         #expect(coordinator.shard.list().count == 1)
         coordinator.wait(10_100)
         #expect(coordinator.shard.list().isEmpty && coordinator.shard.nextDeadline == .max)

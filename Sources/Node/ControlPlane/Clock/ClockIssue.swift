@@ -2,7 +2,7 @@ import ClusterMetadata
 import NodeCore
 
 /// Why nothing expires by time on this node; lengths are in milliseconds, negative for behind.
-enum ClockProblem: Equatable {
+enum ClockIssue: Equatable {
     case noMajority
     case differsFromMajority(by: Int64)
     case jumped(by: Int64)

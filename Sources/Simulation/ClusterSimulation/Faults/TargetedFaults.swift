@@ -18,12 +18,12 @@ import WriteCaching
 /// an election won or a snapshot taken over. Here the code's own marks say that it is time. While the
 /// seed has it so, one blow after the other falls, each undoing the last one's cuts: of three nodes
 /// the one that was left behind meets the one that forgot.
-final class Upsets {
+final class TargetedFaults {
     /// What may be met.
     private static let moments: [CoverageMark] = [
         .electionWon, .voteGranted, .logTruncated, .snapshotInstalled, .snapshotSent,
         .walFileRecycled, .segmentRolled, .retentionDropped, .recordsDeleted, .coordinatorLoaded,
-        .duplicateAnswered, .leadershipHandedOver, .partitionRetired, .cleaningFinished,
+        .duplicateAcknowledged, .leadershipHandedOver, .partitionRetired, .cleaningFinished,
         .segmentDamageFound, .rangeRepaired, .replicaQuarantined, .transactionTimedOut,
         .transactionFenced, .transactionResumed, .directWritten, .writtenAheadCut,
         .writtenAheadAdopted, .referenceRecovered, .segmentFileReused, .adoptedBesideWrite,
@@ -60,7 +60,7 @@ final class Upsets {
 
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
-    private let tell: (String) -> Void
+    private let narrate: (String) -> Void
     private var watched: Set<CoverageMark> = []
     /// One of so many moments is struck.
     private var rarity = 1
@@ -71,9 +71,9 @@ final class Upsets {
     /// Nodes that a blow has cut off.
     private var alone: Set<String> = []
 
-    init(_ world: ClusterWorld, tell: @escaping (String) -> Void) {
+    init(_ world: ClusterWorld, narrate: @escaping (String) -> Void) {
         self.world = world
-        self.tell = tell
+        self.narrate = narrate
         generator = world.simulation.makeGenerator()
     }
 
@@ -124,9 +124,9 @@ final class Upsets {
         left -= 1
         let delay = Self.draw(&generator, [0, 200, 2_000, 50_000, 500_000])
         restsUntil = now + delay + Self.draw(&generator, [0, 20_000, 2_000_000])
-        let life = node.incarnation
+        let incarnation = node.incarnation
         simulation.after(delay) { [self] in
-            guard left >= 0, !world.isMended, node.incarnation == life, node.isRunning else {
+            guard left >= 0, !world.isHealed, node.incarnation == incarnation, node.isRunning else {
                 return
             }
             strike(node, mark)
@@ -139,7 +139,7 @@ final class Upsets {
     }
 
     private func strike(_ node: SimulatedNode, _ mark: CoverageMark) {
-        tell("node \(node.id) is met at \(mark.rawValue)")
+        narrate("node \(node.id) is met at \(mark.rawValue)")
         switch generator.below(8) {
         case 0..<2: restart(node)
         case 2: pause(node)
@@ -164,7 +164,7 @@ final class Upsets {
 
     private func pause(_ node: SimulatedNode) {
         let long = Self.draw(&generator, [50_000, 3_000_000])
-        tell("node \(node.id) stands still for \(long / 1_000_000) ms")
+        narrate("node \(node.id) stands still for \(long / 1_000_000) ms")
         node.platform?.pause(for: long)
     }
 
@@ -173,7 +173,7 @@ final class Upsets {
     /// The node reaches no other, though clients reach it; and whoever was cut off before is back.
     private func changePlaces(_ node: SimulatedNode) {
         for host in alone.sorted() where host != node.host { rejoin(host) }
-        tell("\(node.host) is cut off from the other nodes")
+        narrate("\(node.host) is cut off from the other nodes")
         alone.insert(node.host)
         for other in world.nodes where other.id != node.id {
             simulation.network.partition(node.host, other.host)
@@ -190,6 +190,6 @@ final class Upsets {
             if breaks { simulation.network.reset(host, other.host) }
             simulation.network.heal(host, other.host)
         }
-        world.tell("\(host) reaches the other nodes")
+        world.narrate("\(host) reaches the other nodes")
     }
 }

@@ -10,15 +10,15 @@ import Synchronization
 /// the call and not to the wire, for whoever asked by a call listens there. Everything else passes.
 ///
 /// The node gives its replicas this instead of the transport itself, whichever that is.
-package final class CallAnswers: RaftTransport {
+package final class CallResponses: RaftTransport {
     private struct Place: Hashable {
         let group: UInt64
         let peer: ReplicaID
     }
 
     private struct Question: Sendable {
-        let isAnsweredBy: @Sendable (ReplicaAnswer) -> Bool
-        let answer: Promise<ReplicaAnswer>
+        let isCompletedBy: @Sendable (ReplicaResponse) -> Bool
+        let response: PendingResponse<ReplicaResponse>
     }
 
     private let wire: any RaftTransport
@@ -36,8 +36,8 @@ package final class CallAnswers: RaftTransport {
                 !take(.message(message.message), Place(group: message.group, peer: peer))
             }
             if !rest.isEmpty { wire.send(.messages(rest), to: peer) }
-        case .snapshotAnswer(let answer):
-            if !take(.snapshot(answer), Place(group: answer.group, peer: peer)) {
+        case .snapshotAnswer(let response):
+            if !take(.snapshot(response), Place(group: response.group, peer: peer)) {
                 wire.send(frame, to: peer)
             }
         case .beat, .snapshotChunk, .call, .answer:
@@ -45,13 +45,13 @@ package final class CallAnswers: RaftTransport {
         }
     }
 
-    private func take(_ answer: ReplicaAnswer, _ place: Place) -> Bool {
+    private func take(_ response: ReplicaResponse, _ place: Place) -> Bool {
         let asked = questions.withLock { questions -> Question? in
-            guard let found = questions[place]?.firstIndex(where: { $0.isAnsweredBy(answer) })
+            guard let found = questions[place]?.firstIndex(where: { $0.isCompletedBy(response) })
             else { return nil }
             return remove(found, place, from: &questions)
         }
-        asked?.answer.keep(.success(answer))
+        asked?.response.keep(.success(response))
         return asked != nil
     }
 
@@ -74,36 +74,36 @@ package final class CallAnswers: RaftTransport {
         as peer: ReplicaID,
         within nanoseconds: Int64,
         on loop: EventLoop,
-        isAnsweredBy: @escaping @Sendable (ReplicaAnswer) -> Bool,
+        isCompletedBy: @escaping @Sendable (ReplicaResponse) -> Bool,
         deliver: () async throws(RaftCallError) -> Void
-    ) async throws(RaftCallError) -> ReplicaAnswer {
-        let question = Question(isAnsweredBy: isAnsweredBy, answer: Promise())
+    ) async throws(RaftCallError) -> ReplicaResponse {
+        let question = Question(isCompletedBy: isCompletedBy, response: PendingResponse())
         let place = Place(group: group, peer: peer)
         questions.withLock { $0[place, default: []].append(question) }
         count.add(1, ordering: .releasing)
         defer { forget(question, place) }
         let timer = loop.schedule(after: nanoseconds) {
-            question.answer.keep(
-                .failure(.noAnswer("group \(group) ignored the call, or timed out"))
+            question.response.keep(
+                .failure(.noResponse("group \(group) ignored the call, or timed out"))
             )
         }
         defer { timer.cancel() }
         try await deliver()
-        return try await question.answer.value()
+        return try await question.response.value()
     }
 
     private func forget(_ question: Question, _ place: Place) {
         questions.withLock { questions in
-            let index = questions[place]?.firstIndex { $0.answer === question.answer }
+            let index = questions[place]?.firstIndex { $0.response === question.response }
             if let index { _ = remove(index, place, from: &questions) }
         }
     }
 }
 
 /// What can be the answer to a call.
-enum ReplicaAnswer: Sendable, Equatable {
+enum ReplicaResponse: Sendable, Equatable {
     case message(Message)
-    case snapshot(SnapshotAnswer)
+    case snapshot(SnapshotResponse)
 }
 
 extension Message {
@@ -111,17 +111,17 @@ extension Message {
     ///
     /// Raft's answers do not name what they answer, but they can be told by what they say: that is
     /// all that the asker would go by, too.
-    func isAnswered(by answer: Message) -> Bool {
-        guard answer.to == from, answer.term >= term else { return false }
-        switch (body, answer.body) {
+    func isCompleted(by reply: Message) -> Bool {
+        guard reply.to == from, reply.term >= term else { return false }
+        switch (body, reply.body) {
         case (.append(let append), .appendResponse(let response)):
-            if answer.term > term { return true }
+            if reply.term > term { return true }
             return response.rejection == nil
                 ? response.index >= append.previousIndex
                 : response.index == append.previousIndex
         case (.heartbeat(let heartbeat), .heartbeatResponse(let round)):
             return heartbeat.round == round
-        case (.heartbeat, .appendResponse): return answer.term > term
+        case (.heartbeat, .appendResponse): return reply.term > term
         case (.heartbeat, .lostEntries): return true
         case (.vote, .voteResponse), (.preVote, .preVoteResponse): return true
         default: return false
@@ -130,7 +130,7 @@ extension Message {
 }
 
 /// A value somebody waits for, kept once; later ones are passed over.
-final class Promise<Value: Sendable>: Sendable {
+final class PendingResponse<Value: Sendable>: Sendable {
     private enum State {
         case empty
         case awaited(UnsafeContinuation<Result<Value, RaftCallError>, Never>)

@@ -2,10 +2,10 @@ import Raft
 
 /// What goes wrong, and is put right again, while a run lasts.
 extension Simulation {
-    private enum Trouble {
+    private enum Fault {
         case cut
         case cutOneWay
-        case mend
+        case heal
         case pause
         case crash
         case crashAll
@@ -25,46 +25,46 @@ extension Simulation {
         case report
     }
 
-    func makeTrouble() {
-        let interval = 2 * conditions.troubleInterval
-        queue.add(.trouble, at: time + random.number(in: 1...interval))
-        let troubles = possibleTroubles
-        guard !troubles.isEmpty else { return }
-        perform(random.pick(troubles))
+    func injectFault() {
+        let interval = 2 * conditions.faultInterval
+        queue.add(.fault, at: time + random.number(in: 1...interval))
+        let injector = possibleFaults
+        guard !injector.isEmpty else { return }
+        perform(random.pick(injector))
     }
 
     /// Each as often as it is to be likely.
-    private var possibleTroubles: [Trouble] {
+    private var possibleFaults: [Fault] {
         let faults = conditions.faults
-        var troubles: [Trouble] = []
-        if faults.contains(.partitions) { troubles += [.cut, .cut, .mend, .mend] }
-        if faults.contains(.oneWayPartitions) { troubles += [.cutOneWay, .mend] }
-        if faults.contains(.pauses) { troubles += [.pause] }
-        if faults.contains(.crashes) { troubles += [.crash, .crash, .crash] }
-        if faults.contains(.crashes) && random.oneIn(4) { troubles += [.crashAll] }
-        if faults.contains(.damage) { troubles += [.damage] }
-        if faults.contains(.syncErrors) { troubles += [.failSync] }
-        if faults.contains(.fullDisks) { troubles += [.fillDisk] }
-        if faults.contains(.slowDisks) { troubles += [.slowDisk] }
-        if faults.contains(.lostDisks) && random.oneIn(8) { troubles += [.loseDisk] }
-        if faults.contains(.membership) { troubles += [.change, .change, .change] }
-        if faults.contains(.snapshots) { troubles += [.compact, .compact, .report] }
-        if faults.contains(.clocks) { troubles += [.shiftClock] }
+        var injector: [Fault] = []
+        if faults.contains(.partitions) { injector += [.cut, .cut, .heal, .heal] }
+        if faults.contains(.oneWayPartitions) { injector += [.cutOneWay, .heal] }
+        if faults.contains(.pauses) { injector += [.pause] }
+        if faults.contains(.crashes) { injector += [.crash, .crash, .crash] }
+        if faults.contains(.crashes) && random.oneIn(4) { injector += [.crashAll] }
+        if faults.contains(.damage) { injector += [.damage] }
+        if faults.contains(.syncErrors) { injector += [.failSync] }
+        if faults.contains(.fullDisks) { injector += [.fillDisk] }
+        if faults.contains(.slowDisks) { injector += [.slowDisk] }
+        if faults.contains(.lostDisks) && random.oneIn(8) { injector += [.loseDisk] }
+        if faults.contains(.membership) { injector += [.change, .change, .change] }
+        if faults.contains(.snapshots) { injector += [.compact, .compact, .report] }
+        if faults.contains(.clocks) { injector += [.shiftClock] }
         if faults.contains(.leadership) {
-            troubles += [.transfer, .quiesce, .wake, .report]
+            injector += [.transfer, .quiesce, .wake, .report]
             // Both say that a leader's lease does not count.
-            if !usesLeases { troubles += [.campaign, .forgetLeader] }
+            if !usesLeases { injector += [.campaign, .forgetLeader] }
         }
-        return troubles
+        return injector
     }
 
-    private func perform(_ trouble: Trouble) {
+    private func perform(_ fault: Fault) {
         let replica = random.oneIn(3) ? leader ?? random.pick(replicas) : random.pick(replicas)
-        tell?("\(time) trouble: \(trouble) \(replica.id)")
-        switch trouble {
+        narrate?("\(time) trouble: \(fault) \(replica.id)")
+        switch fault {
         case .cut: cut(around: replica)
         case .cutOneWay: cutOneWay()
-        case .mend: for place in blocked.indices { blocked[place] = false }
+        case .heal: for place in blocked.indices { blocked[place] = false }
         case .pause: pause(replica)
         case .crash: crashAnywhere(replica, downFor: random.pick([5, 200, 3_000]))
         case .crashAll:
@@ -80,15 +80,15 @@ extension Simulation {
         case .compact: compact(replica, keeping: random.pick([0, 0, 1, 5]))
         case .shiftClock: replica.tickPeriod = drawTickPeriod()
         case .campaign, .transfer, .forgetLeader, .quiesce, .wake, .report:
-            meddle(trouble, with: replica)
+            meddle(fault, with: replica)
         }
     }
 
-    private func meddle(_ trouble: Trouble, with replica: SimulatedReplica) {
+    private func meddle(_ fault: Fault, with replica: SimulatedReplica) {
         let other = random.pick(replicas).id
         let isGood = random.oneIn(2)
         with(replica) { node in
-            switch trouble {
+            switch fault {
             case .campaign: node.campaign()
             case .transfer: try? node.transferLeadership(to: other)
             case .forgetLeader: node.forgetLeader()
