@@ -43,3 +43,11 @@ extension ByteWriter {
         write(id.low)
     }
 }
+
+extension KafkaUUID: BinaryCodable {
+    package static let layout = Layout<Self>(minimumSize: 16) { id, writer in
+        writer.write(id)
+    } read: { (reader) throws(MalformedBytes) in
+        try reader.readUUID()
+    }
+}

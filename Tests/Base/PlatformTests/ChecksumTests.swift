@@ -1,3 +1,4 @@
+import Bytes
 import Platform
 import Testing
 
@@ -96,5 +97,17 @@ import Testing
         for _ in 0..<10 { #expect(forkOfFirst.next() == forkOfSecond.next()) }
         var other = SeededGenerator(seed: 6)
         #expect(other.next() != second.next())
+    }
+
+    @Test func `a checksummed layout refuses a changed bit`() throws {
+        let layout = UInt8.layout.checksummed
+        let bytes = layout.encode(7).array
+        #expect(try layout.decode(ByteSlice(bytes)) == 7)
+        #expect(throws: MalformedBytes.invalidLength(5)) {
+            try layout.decode(ByteSlice([6] + bytes[1...]))
+        }
+        #expect(throws: MalformedBytes.truncated(needed: 5, available: 4)) {
+            try layout.decode(ByteSlice(Array(bytes[1...])))
+        }
     }
 }
