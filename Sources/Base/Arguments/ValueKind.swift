@@ -30,7 +30,7 @@ package struct ValueKind<Value: Sendable>: Sendable {
         choice(choices.map { ($0.key, $0.value) })
     }
 
-    private static func choice(_ choices: [(word: String, value: Value)]) -> Self {
+    package static func choice(_ choices: [(word: String, value: Value)]) -> Self {
         let words = choices.map(\.word)
         let last = words.last ?? ""
         return Self(

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 import Security
 
 /// What a quota limits; the raw values are Kafka's names.
@@ -19,6 +20,13 @@ package enum QuotaKey: String, CaseIterable, Sendable {
             )
         }
         self = key
+    }
+
+    package var countsBytes: Bool { self == .producerByteRate || self == .consumerByteRate }
+
+    /// Reads a value that a user typed; byte rates take units, as in `10MiB`.
+    package func value(of text: String) -> Double? {
+        countsBytes ? ByteSize.rate(text).map { Double($0) } : Double(text)
     }
 
     /// The first level at which all nodes read and enforce it.

@@ -45,12 +45,3 @@ package enum ConfigUnits {
             + "was \(old.map { spoken($0, of: key) } ?? "unset")"
     }
 }
-
-extension ByteSize {
-    /// Bytes per second, as in `50MiB` or `50MiB/s`.
-    package static func rate(_ text: String) -> Int? {
-        // Mb/s is the usual way to write megabits.
-        guard !text.hasSuffix("b/s") else { return nil }
-        return parse(text.hasSuffix("/s") ? String(text.dropLast(2)) : text)
-    }
-}

@@ -88,22 +88,12 @@ package struct OffsetLookup: Sendable {
         _ leader: Int32,
         for partitions: [TopicPartition]
     ) async throws(ClientError) -> Results {
-        var request = ListOffsetsRequest()
-        request.replicaId = -1
-        request.isolationLevel = isReadCommitted ? 1 : 0
-        request.timeoutMs = 30_000
-        let byTopic = Dictionary(grouping: partitions, by: \.topic).sorted { $0.key < $1.key }
-        request.topics = byTopic.map { name, partitions in
-            var topic = ListOffsetsRequest.ListOffsetsTopic()
-            topic.name = name
-            topic.partitions = partitions.map {
-                var partition = ListOffsetsRequest.ListOffsetsPartition()
-                partition.partitionIndex = $0.partition
-                partition.timestamp = position.timestamp
-                return partition
-            }
-            return topic
-        }
+        let request = ListOffsetsRequest(
+            position,
+            of: partitions,
+            readCommitted: isReadCommitted,
+            timeoutMs: 30_000
+        )
         let response = try await cluster.sendOnce(
             request,
             to: .broker(leader),

@@ -3,6 +3,7 @@ import KafkaProtocol
 import Security
 import Testing
 
+@testable import KafkaClient
 @testable import chronik
 
 @Suite struct OffsetPlanTests {

@@ -21,6 +21,13 @@ package enum ByteSize {
         let unit = units.prefix(4).first { bytes != 0 && bytes % $0.factor == 0 }
         return unit.map { "\(bytes / $0.factor)\($0.name)" } ?? "\(bytes)"
     }
+
+    /// Bytes per second, as in `50MiB` or `50MiB/s`.
+    package static func rate(_ text: String) -> Int? {
+        // Mb/s is the usual way to write megabits.
+        guard !text.hasSuffix("b/s") else { return nil }
+        return parse(text.hasSuffix("/s") ? String(text.dropLast(2)) : text)
+    }
 }
 
 /// A unit of time that a setting counts in.

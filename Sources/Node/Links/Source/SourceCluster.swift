@@ -35,8 +35,6 @@ struct SourceCluster: Sendable {
         var hasMembers = false
     }
 
-    private static let topicResource: Int8 = 2
-
     let client: ClusterClient
 
     /// Without the source's internal topics; sorted by name.
@@ -60,13 +58,7 @@ struct SourceCluster: Sendable {
     func configs(
         of topics: [String]
     ) async throws(ClientError) -> [Result<[SourceConfig], ClientError>] {
-        var request = DescribeConfigsRequest()
-        request.resources = topics.map {
-            var resource = DescribeConfigsRequest.DescribeConfigsResource()
-            (resource.resourceType, resource.resourceName) = (Self.topicResource, $0)
-            resource.configurationKeys = nil
-            return resource
-        }
+        let request = DescribeConfigsRequest(.topic, topics)
         let results = try await client.send(request, versions: 1...Int16.max).results
         let byName = Dictionary(results.map { ($0.resourceName, $0) }) { first, _ in first }
         return topics.map { name in

@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
@@ -10,18 +11,14 @@ import Security
 struct ConfigurationPages {
     typealias Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 
-    /// Kafka's type of a broker among the resources that have a configuration.
-    private static let brokerResource: Int8 = 4
-    static let groupResource: Int8 = 32
-
     let client: ConsoleClient
 
     func entries(ofTopic name: String) async throws(ConsoleError) -> [Entry] {
-        try await entries(of: name, type: ResourceType.topic.rawValue, on: nil)
+        try await entries(of: name, type: .topic, on: nil)
     }
 
     func entries(ofGroup id: String) async throws(ConsoleError) -> [Entry] {
-        try await entries(of: id, type: Self.groupResource, on: nil)
+        try await entries(of: id, type: .group, on: nil)
     }
 
     /// Without the keys of the other types of groups.
@@ -54,7 +51,7 @@ struct ConfigurationPages {
         guard client.image.broker(id) != nil else {
             throw ConsoleError(404, "there is no node \(id)")
         }
-        let rows = try await entries(of: "\(id)", type: Self.brokerResource, on: id).map {
+        let rows = try await entries(of: "\(id)", type: .broker, on: id).map {
             JSONValue.object(
                 Self.members(of: $0) + [
                     ("secret", .bool($0.isSensitive)), ("description", .wire($0.documentation)),
@@ -66,17 +63,12 @@ struct ConfigurationPages {
 
     private func entries(
         of name: String,
-        type: Int8,
+        type: ConfigResourceType,
         on node: Int32?
     ) async throws(ConsoleError) -> [Entry] {
-        var resource = DescribeConfigsRequest.DescribeConfigsResource()
-        (resource.resourceType, resource.resourceName) = (type, name)
-        resource.configurationKeys = nil
-        var request = DescribeConfigsRequest()
-        request.resources = [resource]
-        request.includeDocumentation = type != ResourceType.topic.rawValue
-        let result = try await client.send(request, version: 4, to: node).results.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        var request = DescribeConfigsRequest(type, [name])
+        request.includeDocumentation = type != .topic
+        let result = try await client.send(request, version: 4, to: node).results.onlySuccess()
         return result.configs.sorted { $0.name < $1.name }
     }
 

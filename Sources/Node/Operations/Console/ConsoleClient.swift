@@ -2,6 +2,7 @@ import Admin
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
@@ -29,7 +30,7 @@ struct ConsoleClient: Sendable {
     let sources: ConsoleSources
     let options: NodeConsole.Options
     let caller: ConsoleCaller
-    /// Takes what grows with the cluster, and all decompression, off the loops.
+    /// Runs decompression, and work that grows with the cluster, outside the event loops.
     let worker: Worker
     let image: MetadataImage
     private let control: AccessControl?
@@ -102,7 +103,7 @@ struct ConsoleClient: Sendable {
         if let reason = readOnlyReason { throw ConsoleError(403, reason) }
     }
 
-    /// Whether to offer a change; it audits nothing.
+    /// Whether the console should offer a change; a refusal here is not audited.
     func may(_ operation: AclOperation, on resource: AclResource) -> Bool {
         readOnlyReason == nil && access(.metadata).allows(operation, on: resource)
     }
@@ -158,7 +159,7 @@ struct ConsoleClient: Sendable {
         return results
     }
 
-    /// Of the nodes that respond.
+    /// The activity of each node that responds.
     func activities() async -> [Int32: NodeActivity] {
         let results = await concurrently(cluster.nodeIDs) { node in
             node == cluster.nodeID
@@ -269,16 +270,8 @@ struct ConsoleClient: Sendable {
         return (result.errorCode, reason, result.baseOffset)
     }
 
-    func commit(
-        _ positions: [OffsetCommitRequest.OffsetCommitRequestPartition],
-        of topic: String,
-        in group: String
-    ) async throws(ConsoleError) {
-        var entry = OffsetCommitRequest.OffsetCommitRequestTopic()
-        (entry.name, entry.partitions) = (topic, positions)
-        var request = OffsetCommitRequest()
-        (request.groupId, request.topics) = (group, [entry])
-        let node = try GroupPages(client: self).coordinator(of: group)
+    func commit(_ request: OffsetCommitRequest) async throws(ConsoleError) {
+        let node = try GroupPages(client: self).coordinator(of: request.groupId)
         let response = try await send(request, version: 9, to: node)
         for partition in response.topics.flatMap(\.partitions) {
             try ConsoleError.check(partition.errorCode)
@@ -338,8 +331,8 @@ struct ConsoleClient: Sendable {
         of topic: MetadataImage.Topic
     ) async -> [(partition: Int32, offsets: Range<Int64>)] {
         // In this order, so that a record that arrives in between does not count as hidden.
-        let ends = await offsets(at: -1, of: partitions, in: topic, isReadCommitted: false)
-        let stable = await offsets(at: -1, of: partitions, in: topic, isReadCommitted: true)
+        let ends = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: false)
+        let stable = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: true)
         return partitions.sorted().compactMap { index in
             guard let end = try? ends[index]?.get(), let first = try? stable[index]?.get(),
                 first >= 0, first < end
@@ -348,24 +341,19 @@ struct ConsoleClient: Sendable {
         }
     }
 
-    /// ListOffsets: -2 asks for the start and -1 for the end; -1 results if no record is that late.
     private func offsets(
-        at timestamp: Int64,
+        at position: OffsetLookup.Position,
         of partitions: [Int32],
         in topic: MetadataImage.Topic,
         isReadCommitted: Bool
-    ) async -> OffsetBounds.Offsets {
+    ) async -> [Int32: Result<Int64, ConsoleError>] {
         await askLeaders(of: partitions, in: topic) { leader, indexes in
-            var asked = ListOffsetsRequest.ListOffsetsTopic()
-            asked.name = topic.name
-            asked.partitions = indexes.map {
-                var partition = ListOffsetsRequest.ListOffsetsPartition()
-                (partition.partitionIndex, partition.timestamp) = ($0, timestamp)
-                return partition
-            }
-            var request = ListOffsetsRequest()
-            (request.replicaId, request.isolationLevel) = (-1, isReadCommitted ? 1 : 0)
-            (request.topics, request.timeoutMs) = ([asked], Int32(Self.callTimeout / 1_000_000))
+            let request = ListOffsetsRequest(
+                position,
+                of: indexes.map { TopicPartition(topic: topic.name, partition: $0) },
+                readCommitted: isReadCommitted,
+                timeoutMs: Int32(Self.callTimeout / 1_000_000)
+            )
             return try await send(request, version: 10, to: leader).topics.flatMap(\.partitions)
                 .map { ($0.partitionIndex, $0.errorCode, $0.offset) }
         }
@@ -379,6 +367,14 @@ extension Array {
             throw ConsoleError(500, "the node responded with \(count) results instead of one")
         }
         return first
+    }
+
+    /// The result of a request about one thing; throws the error in that result, if any.
+    @discardableResult
+    func onlySuccess() throws(ConsoleError) -> Element where Element: ItemResult {
+        let result = try only()
+        try ConsoleError.check(result.errorCode, result.errorMessage)
+        return result
     }
 }
 

@@ -2,6 +2,7 @@ import Admin
 import ClusterMetadata
 import Coordination
 import Coordinators
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
@@ -99,11 +100,11 @@ struct GroupPages {
         let (summary, isShare) = (group.summary, group.summary.type == .share)
         let described =
             client.maySendRequests
-            ? try await DescribedGroup.read(
-                of: summary,
-                on: coordinator(of: summary.id),
-                as: client
-            )
+            ? try await GroupReader(
+                id: summary.id,
+                node: coordinator(of: summary.id),
+                client: client
+            ).read(summary.type)
             : nil
         // A partition without a commit has no lag, which would have its end.
         let assigned = Set((described?.members ?? []).flatMap { $0.assignment.map(\.topic) })
@@ -133,7 +134,7 @@ struct GroupPages {
                     "assignment": .array(
                         assignment.map { .partitions($0.partitions, of: $0.topic) }
                     ),
-                    "tasks": member.tasks,
+                    "tasks": member.tasks.map(Self.json) ?? .null,
                 ])
             }
             let mayReset =
@@ -141,7 +142,7 @@ struct GroupPages {
                 && access.allows(.read, on: .group(group.summary.id))
             return .object([
                 "group": json(of: group), "members": listed.map(JSONValue.array) ?? .null,
-                "topology": described?.topology ?? .null,
+                "topology": Self.topology(of: described),
                 "offsets": .array(Self.offsets(of: group, owners, logs)), "history": history,
                 "warnings": warnings.map { .array($0.map(JSONValue.string)) } ?? .null,
                 "may_reset": .bool(mayReset),
@@ -151,7 +152,28 @@ struct GroupPages {
         }
     }
 
-    /// About a share group's configuration; `nil` if the caller may not see that.
+    private static func json(of tasks: GroupInfo.Tasks) -> JSONValue {
+        .object([
+            "process": .wire(tasks.process), "active": .array(tasks.active.map(JSONValue.wire)),
+            "standby": .array(tasks.standby.map(JSONValue.wire)),
+        ])
+    }
+
+    private static func topology(of group: GroupInfo?) -> JSONValue {
+        guard case .streams(let topology?) = group?.kind else { return .null }
+        func list(_ topics: [String]) -> JSONValue { .array(topics.map(JSONValue.wire)) }
+        let parts = (topology.subtopologies ?? []).map { part in
+            JSONValue.object([
+                "id": .wire(part.subtopologyId), "sources": list(part.sourceTopics),
+                "repartition_sources": list(part.repartitionSourceTopics.map(\.name)),
+                "repartition_sinks": list(part.repartitionSinkTopics),
+                "changelogs": list(part.stateChangelogTopics.map(\.name)),
+            ])
+        }
+        return .object(["epoch": .integer(topology.epoch), "subtopologies": .array(parts)])
+    }
+
+    /// The warnings about a share group's configuration; `nil` if the caller may not see that.
     private func warnings(of group: GroupLag) -> [String]? {
         let id = group.summary.id
         guard group.summary.type == .share else { return [] }

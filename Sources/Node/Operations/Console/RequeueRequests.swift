@@ -15,7 +15,7 @@ import Security
 final class RequeueRequests: RequeueTransport, @unchecked Sendable {
     // Unchecked: used by the task of one console request.
 
-    /// What is left to spend; reading goes on until one of them is used up.
+    /// The remaining limits; reading stops when one of them is reached.
     struct Budget {
         var records = Int.max
         var bytes = Int.max
@@ -63,10 +63,7 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
         of group: String,
         in partitions: [TopicPartition]
     ) async throws -> [TopicPartition: Commit] {
-        var entry = OffsetFetchRequest.OffsetFetchRequestTopic()
-        (entry.name, entry.partitionIndexes) = (topic.name, partitions.map(\.partition))
-        var request = OffsetFetchRequest()
-        (request.groupId, request.topics) = (group, [entry])
+        let request = OffsetFetchRequest(group: group, partitions)
         let node = try GroupPages(client: client).coordinator(of: group)
         let response = try await client.send(request, version: 7, to: node)
         try ConsoleError.check(response.errorCode)
@@ -78,10 +75,8 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
     }
 
     func commit(_ commit: Commit, of partition: TopicPartition, in group: String) async throws {
-        var position = OffsetCommitRequest.OffsetCommitRequestPartition()
-        position.partitionIndex = partition.partition
-        (position.committedOffset, position.committedMetadata) = (commit.offset, commit.metadata)
-        try await client.commit([position], of: topic.name, in: group)
+        let offsets = [partition: commit.offset]
+        try await client.commit(.init(group: group, offsets, metadata: commit.metadata))
         committed[partition.partition] = commit.offset
     }
 

@@ -1,4 +1,5 @@
 import Admin
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -34,12 +35,7 @@ struct SecurityPages {
     }
 
     func acls(_ page: ConsolePage) async throws(ConsoleError) -> JSONValue {
-        // Kafka's code for "any" is 1 in each of the filters.
-        var request = DescribeAclsRequest()
-        (request.resourceTypeFilter, request.patternTypeFilter) = (1, 1)
-        (request.operation, request.permissionType) = (1, 1)
-        (request.resourceNameFilter, request.principalFilter, request.hostFilter) = (nil, nil, nil)
-        let response = try await client.send(request, version: 3)
+        let response = try await client.send(DescribeAclsRequest.all, version: 3)
         let isEnabled = response.errorCode != ErrorCode.securityDisabled.rawValue
         if isEnabled { try ConsoleError.check(response.errorCode, response.errorMessage) }
         return await client.worker.run {

@@ -23,6 +23,15 @@ final class BatchClient {
                 code == 0
                 ? .success(value) : .failure(.errorCode(code, subject(), message: message))
         }
+
+        init(
+            _ key: Key,
+            _ value: Value,
+            _ item: some ItemResult,
+            _ subject: @autoclosure () -> String
+        ) {
+            self.init(key, value, code: item.errorCode, subject(), message: item.errorMessage)
+        }
     }
 
     /// Where the requests about items go.
@@ -165,6 +174,11 @@ final class BatchClient {
             }
         }
     }
+}
+
+extension Dictionary {
+    /// The entries that belong to one request's batch of keys.
+    func only(_ batch: [Key]) -> Self { batch.reduce(into: [:]) { $0[$1] = self[$1] } }
 }
 
 extension Result where Failure == ClientError {

@@ -1,4 +1,5 @@
 import Arguments
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 
@@ -41,14 +42,6 @@ extension Sequence where Element: Hashable {
     var distinct: [Element] {
         var seen: Set<Element> = []
         return filter { seen.insert($0).inserted }
-    }
-}
-
-extension Sequence<TopicPartition> {
-    /// As requests list partitions.
-    var byTopic: [(name: String, indexes: [Int32])] {
-        Dictionary(grouping: self, by: \.topic).sorted { $0.key < $1.key }
-            .map { ($0.key, $0.value.map(\.partition)) }
     }
 }
 

@@ -18,6 +18,8 @@ struct ConfigValues {
         let name: String
         let key: String
 
+        fileprivate var type: ConfigResourceType { resource == .topic ? .topic : .broker }
+
         fileprivate var destination: Destination {
             resource == .broker ? Int32(name).map(Destination.broker) ?? .any : .any
         }
@@ -43,8 +45,6 @@ struct ConfigValues {
     private static let resourcesPerRequest = 5_000
     /// Short, because another broker may respond in place of one that hangs.
     private static let brokerTimeout = Int64.seconds(5)
-    private static let set: Int8 = 0
-    private static let delete: Int8 = 1
 
     let client: ClusterClient
 
@@ -53,13 +53,9 @@ struct ConfigValues {
         var values: [Key: Value] = [:]
         for batch in Self.batches(keys) {
             var request = DescribeConfigsRequest()
-            request.resources = batch.map { keys in
-                var resource = DescribeConfigsRequest.DescribeConfigsResource()
-                (resource.resourceType, resource.resourceName) = (
-                    keys[0].resource.rawValue, keys[0].name
-                )
-                resource.configurationKeys = keys.map(\.key)
-                return resource
+            request.resources = batch.flatMap { keys in
+                DescribeConfigsRequest(keys[0].type, [keys[0].name], keys: keys.map(\.key))
+                    .resources
             }
             let response = try await send(request, about: batch[0][0], versions: 1...4) {
                 $0.results.map(\.errorCode)
@@ -91,18 +87,9 @@ struct ConfigValues {
     func write(_ keys: [Key], _ value: (Key) -> String?) async throws(ClientError) {
         for batch in Self.batches(keys) {
             var request = IncrementalAlterConfigsRequest()
-            request.resources = batch.map { keys in
-                var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-                (resource.resourceType, resource.resourceName) = (
-                    keys[0].resource.rawValue, keys[0].name
-                )
-                resource.configs = keys.map { key in
-                    var config = IncrementalAlterConfigsRequest.AlterableConfig()
-                    (config.name, config.value) = (key.key, value(key))
-                    config.configOperation = config.value == nil ? Self.delete : Self.set
-                    return config
-                }
-                return resource
+            request.resources = batch.flatMap { keys in
+                let changes = keys.map { (key: $0.key, value: value($0)) }
+                return IncrementalAlterConfigsRequest(keys[0].type, keys[0].name, changes).resources
             }
             let response = try await send(request, about: batch[0][0], versions: 0...1) {
                 $0.responses.map(\.errorCode)

@@ -1,6 +1,7 @@
 import Arguments
 import KafkaClient
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Security
 
@@ -43,7 +44,7 @@ enum ConfigSet: Command {
     )
 
     static func run(_ context: CommandContext) async throws {
-        let changes: [ConfigResource.Change] = context.arguments.all(pairs).map {
+        let changes: [ConfigChange] = context.arguments.all(pairs).map {
             ($0.key, ConfigUnits.plain($0.value, of: $0.key))
         }
         try await ConfigUpdate.run(changes, context)
@@ -74,7 +75,7 @@ enum ConfigSubscriptions: Command {
     static func run(_ context: CommandContext) async throws {
         let cluster = try await context.connect()
         var request = ListConfigResourcesRequest()
-        request.resourceTypes = [16]
+        request.resourceTypes = [ConfigResourceType.clientMetrics.rawValue]
         let response = try await cluster.send(request, to: .controller, versions: 1...1) {
             [$0.errorCode]
         }
@@ -115,7 +116,7 @@ enum ConfigUpdate {
         key.split(separator: ".").contains { ["retention", "cleanup", "remote"].contains($0) }
     }
 
-    static func run(_ changes: [ConfigResource.Change], _ context: CommandContext) async throws {
+    static func run(_ changes: [ConfigChange], _ context: CommandContext) async throws {
         let resource = try ConfigResource(context.arguments)
         let cluster = try await context.connect()
         let entries = try await resource.read(from: cluster)
@@ -124,7 +125,7 @@ enum ConfigUpdate {
         if let unknown = changes.first(where: { $0.value == nil && !old.keys.contains($0.key) }) {
             throw resource.lacks(unknown.key, among: old.keys.sorted())
         }
-        func table(_ new: (ConfigResource.Change) -> Cell) -> Table {
+        func table(_ new: (ConfigChange) -> Cell) -> Table {
             Table(
                 ["key", "old_value", "value"],
                 rows: changes.map { [.text($0.key), .name(old[$0.key] ?? nil), new($0)] }

@@ -10,7 +10,7 @@ struct ConfigEffect {
     private(set) var undo: UndoHint?
 
     init(
-        of changes: [ConfigResource.Change],
+        of changes: [ConfigChange],
         to resource: ConfigResource,
         _ entries: [ConfigEntry],
         _ client: BatchClient

@@ -47,9 +47,6 @@ enum ConfigResource: CustomStringConvertible {
     case loggers(Int32)
     case clientMetrics(String)
 
-    /// A key's new value; `nil` removes it.
-    typealias Change = (key: String, value: String?)
-
     private static let topicOption = Option("--topic", short: "-t", .wireName("TOPIC"), "A topic.")
     private static let brokerOption = Option("--broker", nodeID, "One broker.")
     private static let clusterFlag = Flag("--cluster", "The defaults of all brokers.")
@@ -96,7 +93,7 @@ enum ConfigResource: CustomStringConvertible {
     }
 
     /// Whether a broker that describes these entries has the change.
-    func shows(_ change: Change, in entries: [ConfigEntry]) -> Bool {
+    func shows(_ change: ConfigChange, in entries: [ConfigEntry]) -> Bool {
         let source: String
         switch self {
         case .topic: source = "topic"
@@ -117,21 +114,21 @@ enum ConfigResource: CustomStringConvertible {
     }
 
     /// The value that a change leaves; `nil` if it is a default that is not known.
-    func value(after change: Change, in entries: [ConfigEntry]) -> String? {
+    func value(after change: ConfigChange, in entries: [ConfigEntry]) -> String? {
         if let value = change.value { return value }
         let entry = entries.first { $0.key == change.key }
         return shows(change, in: entries) ? entry?.value : entry?.fallback
     }
 
     /// Reads and changes go to the same broker, so that on Chronik a read sees the change before it.
-    private var address: (type: Int8, name: String, destination: Destination) {
+    private var address: (type: ConfigResourceType, name: String, destination: Destination) {
         switch self {
-        case .topic(let name): (2, name, .controller)
-        case .broker(let id): (4, "\(id)", .broker(id))
-        case .cluster: (4, "", .controller)
-        case .loggers(let id): (8, "\(id)", .broker(id))
-        case .clientMetrics(let name): (16, name, .controller)
-        case .group(let id): (32, id, .controller)
+        case .topic(let name): (.topic, name, .controller)
+        case .broker(let id): (.broker, "\(id)", .broker(id))
+        case .cluster: (.broker, "", .controller)
+        case .loggers(let id): (.brokerLogger, "\(id)", .broker(id))
+        case .clientMetrics(let name): (.clientMetrics, name, .controller)
+        case .group(let id): (.group, id, .controller)
         }
     }
 
@@ -166,12 +163,8 @@ enum ConfigResource: CustomStringConvertible {
         in cluster: ClusterClient,
         tags: [TaggedField] = []
     ) async throws(ClientError) -> DescribeConfigsResponse.DescribeConfigsResult {
-        var resource = DescribeConfigsRequest.DescribeConfigsResource()
-        (resource.resourceType, resource.resourceName) = (address.type, address.name)
-        resource.configurationKeys = nil
-        var request = DescribeConfigsRequest()
-        (request.resources, request.includeSynonyms) = ([resource], true)
-        request.unknownTaggedFields = tags
+        var request = DescribeConfigsRequest(address.type, [address.name])
+        (request.includeSynonyms, request.unknownTaggedFields) = (true, tags)
         let response = try await cluster.send(request, to: address.destination, versions: 1...4) {
             $0.results.map(\.errorCode)
         }
@@ -185,19 +178,12 @@ enum ConfigResource: CustomStringConvertible {
 
     /// Makes all of the changes or none.
     func alter(
-        _ changes: [Change],
+        _ changes: [ConfigChange],
         validateOnly: Bool,
         in cluster: ClusterClient
     ) async throws(ClientError) {
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName) = (address.type, address.name)
-        resource.configs = changes.map { key, value in
-            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
-            (entry.name, entry.value, entry.configOperation) = (key, value, value == nil ? 1 : 0)
-            return entry
-        }
-        var request = IncrementalAlterConfigsRequest()
-        (request.resources, request.validateOnly) = ([resource], validateOnly)
+        var request = IncrementalAlterConfigsRequest(address.type, address.name, changes)
+        request.validateOnly = validateOnly
         let response = try await cluster.send(request, to: address.destination) {
             $0.responses.map(\.errorCode)
         }

@@ -65,7 +65,7 @@ enum GroupDeleteOffsets: Command {
         }
     }
 
-    /// Spares the operator a plan that cannot work; the coordinator has the last word.
+    /// Refuses early what the coordinator would refuse, so that no impossible plan is shown.
     private static func requireUnused(
         _ selections: [PartitionSelection],
         by group: GroupInfo
@@ -139,20 +139,8 @@ enum GroupDeleteOffsets: Command {
             about: partitions,
             .coordinator(.group) { _ in group },
             limit: 10 * BatchClient.itemsPerRequest
-        ) { batch in
-            var request = OffsetDeleteRequest()
-            request.groupId = group
-            request.topics = batch.byTopic.map { name, indexes in
-                var topic = OffsetDeleteRequest.OffsetDeleteRequestTopic()
-                topic.name = name
-                topic.partitions = indexes.map { index in
-                    var entry = OffsetDeleteRequest.OffsetDeleteRequestPartition()
-                    entry.partitionIndex = index
-                    return entry
-                }
-                return topic
-            }
-            return request
+        ) {
+            OffsetDeleteRequest(group: group, $0)
         } entries: { response, batch in
             guard response.errorCode == 0 else {
                 return batch.map { .init($0, (), code: response.errorCode, "group \(group)") }
@@ -188,14 +176,7 @@ enum GroupDeleteOffsets: Command {
                 return batch.map { .init($0, (), code: code, "group \(group)", message: message) }
             }
             return response.responses.map {
-                let subject = "group \(group), topic \($0.topicName)"
-                return .init(
-                    $0.topicName,
-                    (),
-                    code: $0.errorCode,
-                    subject,
-                    message: $0.errorMessage
-                )
+                .init($0.topicName, (), $0, "group \(group), topic \($0.topicName)")
             }
         }
         return partitions.reduce(into: Results()) { $0[$1] = results[$1.topic] }

@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -109,12 +110,5 @@ extension Cell {
         } ?? .none
     }
 
-    /// As Streams names them: `0_1` is partition 1 of subtopology 0.
-    fileprivate static func tasks(_ tasks: [StreamsGroupDescribeResponse.TaskIds]) -> Cell {
-        .list(
-            tasks.sorted { $0.subtopologyId < $1.subtopologyId }.flatMap { task in
-                task.partitions.sorted().map { .name("\(task.subtopologyId)_\($0)") }
-            }
-        )
-    }
+    fileprivate static func tasks(_ names: [String]) -> Cell { .list(names.map(Cell.name)) }
 }

@@ -48,10 +48,7 @@ struct GroupQueries {
             request.groupIds = $0
             return request
         } entries: { response, _ in
-            response.groups.map {
-                let (id, message) = ($0.groupId, $0.errorMessage)
-                return .init(id, GroupInfo($0), code: $0.errorCode, "group \(id)", message: message)
-            }
+            response.groups.map { .init($0.groupId, GroupInfo($0), $0, "group \($0.groupId)") }
         }
     }
 
@@ -61,10 +58,7 @@ struct GroupQueries {
             request.groupIds = $0
             return request
         } entries: { response, _ in
-            response.groups.map {
-                let (id, message) = ($0.groupId, $0.errorMessage)
-                return .init(id, GroupInfo($0), code: $0.errorCode, "group \(id)", message: message)
-            }
+            response.groups.map { .init($0.groupId, GroupInfo($0), $0, "group \($0.groupId)") }
         }
     }
 
@@ -74,10 +68,7 @@ struct GroupQueries {
             request.groupIds = $0
             return request
         } entries: { response, _ in
-            response.groups.map {
-                let (id, message) = ($0.groupId, $0.errorMessage)
-                return .init(id, GroupInfo($0), code: $0.errorCode, "group \(id)", message: message)
-            }
+            response.groups.map { .init($0.groupId, GroupInfo($0), $0, "group \($0.groupId)") }
         }
     }
 
@@ -91,7 +82,8 @@ struct GroupQueries {
                 // Before version 6 an unknown group is only called dead.
                 let isUnknown = $0.errorCode == 0 && $0.groupState == "Dead"
                 let code = isUnknown ? ErrorCode.groupIdNotFound.rawValue : $0.errorCode
-                return .init($0.groupId, GroupInfo($0), code: code, "group \($0.groupId)")
+                let group = GroupInfo($0, decode: GroupInfo.assignment)
+                return .init($0.groupId, group, code: code, "group \($0.groupId)")
             }
         }
     }
@@ -119,22 +111,9 @@ struct GroupQueries {
             versions: 2...9,
             limit: 10 * BatchClient.itemsPerRequest
         ) { batch in
-            var request = OffsetCommitRequest()
-            request.groupId = group
+            var request = OffsetCommitRequest(group: group, offsets.only(batch), metadata: metadata)
             if let member {
                 (request.memberId, request.generationIdOrMemberEpoch) = (member.id, member.epoch)
-            }
-            request.topics = batch.byTopic.map { name, indexes in
-                var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-                topic.name = name
-                topic.partitions = indexes.map { index in
-                    var entry = OffsetCommitRequest.OffsetCommitRequestPartition()
-                    entry.partitionIndex = index
-                    entry.committedOffset = offsets[.init(topic: name, partition: index)] ?? -1
-                    entry.committedMetadata = metadata
-                    return entry
-                }
-                return topic
             }
             return request
         } entries: { response, _ in

@@ -100,7 +100,7 @@ enum GroupSeek: Command {
         isShare: Bool,
         with client: BatchClient
     ) async throws -> Set<TopicPartition> {
-        let offsets = Dictionary(seek.steps.map { ($0.partition, $0.new) }) { $1 }
+        let offsets = seek.steps.newOffsets
         let results =
             isShare
             ? try await ShareGroupQueries(client: client).alter(offsets, in: group)
@@ -130,14 +130,7 @@ struct PartitionSelection: Equatable {
 
 /// The new offsets of a group.
 struct Seek {
-    struct Step: Equatable {
-        let partition: TopicPartition
-        let old: Int64?
-        let new: Int64
-        let lag: Int64
-    }
-
-    let steps: [Step]
+    let steps: [SeekStep]
 
     init(
         _ logs: [(partition: TopicPartition, bounds: OffsetBounds)],
@@ -146,13 +139,13 @@ struct Seek {
     ) throws(CommandError) {
         steps = try logs.map { partition, bounds throws(CommandError) in
             let old = committed[partition]
-            guard let new = target.offset(in: bounds, committed: old) else {
+            guard let step = SeekStep(partition, in: bounds, from: old, to: target) else {
                 throw CommandError(
                     "the group has no offset to shift in partition \(partition)",
                     remedy: "leave it out with --topic TOPIC:N,..., or use another target"
                 )
             }
-            return Step(partition: partition, old: old, new: new, lag: bounds.end - new)
+            return step
         }
     }
 

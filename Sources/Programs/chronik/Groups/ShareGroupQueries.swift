@@ -3,7 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// How far a share group has got in one partition; what is not known is `nil`.
+/// A share group's progress in one partition; an unknown figure is `nil`.
 struct ShareFigures {
     /// The leader gave an error in place of the figures.
     var hasFailed = false
@@ -32,14 +32,8 @@ struct ShareGroupQueries {
     func progress(
         of ids: [String]
     ) async throws(ClientError) -> [String: Result<Partitions, ClientError>] {
-        try await client.ask(about: ids, .coordinator(.group, \.self)) { batch in
-            var request = DescribeShareGroupOffsetsRequest()
-            request.groups = batch.map { id in
-                var group = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
-                (group.groupId, group.topics) = (id, nil)
-                return group
-            }
-            return request
+        try await client.ask(about: ids, .coordinator(.group, \.self)) {
+            DescribeShareGroupOffsetsRequest(groups: $0)
         } entries: { response, _ in
             response.groups.map { group in
                 var partitions: Partitions = [:]
@@ -60,19 +54,12 @@ struct ShareGroupQueries {
                         )
                     }
                 }
-                let message = group.errorMessage
-                return .init(
-                    group.groupId,
-                    partitions,
-                    code: group.errorCode,
-                    subject,
-                    message: message
-                )
+                return .init(group.groupId, partitions, group, subject)
             }
         }
     }
 
-    /// Adds what only Chronik's admin port tells; without that, a note says why it is missing.
+    /// Adds the figures that only Chronik's admin port has, or prints a note on why they are missing.
     func addDeliveryFigures(to partitions: inout Partitions, of group: String) async {
         let context = client.context
         let missing = "note: all figures but the start and the lag are unknown"
@@ -109,26 +96,8 @@ struct ShareGroupQueries {
         _ offsets: GroupQueries.Offsets,
         in group: String
     ) async throws(ClientError) -> [TopicPartition: Result<Void, ClientError>] {
-        typealias Request = AlterShareGroupOffsetsRequest
-        return try await client.ask(
-            about: offsets.keys.sorted(),
-            .coordinator(.group) { _ in group }
-        ) {
-            batch in
-            var request = Request()
-            request.groupId = group
-            request.topics = batch.byTopic.map { name, indexes in
-                var topic = Request.AlterShareGroupOffsetsRequestTopic()
-                topic.topicName = name
-                topic.partitions = indexes.map { index in
-                    var entry = Request.AlterShareGroupOffsetsRequestPartition()
-                    entry.partitionIndex = index
-                    entry.startOffset = offsets[.init(topic: name, partition: index)] ?? -1
-                    return entry
-                }
-                return topic
-            }
-            return request
+        try await client.ask(about: offsets.keys.sorted(), .coordinator(.group) { _ in group }) {
+            AlterShareGroupOffsetsRequest(group: group, starts: offsets.only($0))
         } entries: { response, batch in
             guard response.errorCode == 0 else {
                 let (code, message) = (response.errorCode, response.errorMessage)

@@ -1,6 +1,7 @@
 import Arguments
 import KafkaClient
 import KafkaMessages
+import KafkaProtocol
 import Platform
 import Security
 
@@ -26,11 +27,7 @@ enum AclList: Command {
         in cluster: ClusterClient,
         at destination: Destination = .controller
     ) async throws(ClientError) -> [AclBinding] {
-        var request = DescribeAclsRequest()
-        // 1 is "any" in each of these fields.
-        (request.resourceTypeFilter, request.patternTypeFilter) = (1, 1)
-        (request.operation, request.permissionType) = (1, 1)
-        (request.resourceNameFilter, request.principalFilter, request.hostFilter) = (nil, nil, nil)
+        let request = DescribeAclsRequest.all
         let response = try await cluster.send(request, to: destination) { [$0.errorCode] }
         try ClientError.check(response.errorCode, "ACLs", message: response.errorMessage)
         var acls: [AclBinding] = []
@@ -103,14 +100,10 @@ enum AclGrant: Command {
     /// Returns those that were created; the others are reported.
     static func create(_ acls: [AclBinding], with client: BatchClient) async throws -> [AclBinding]
     {
-        let results = try await client.ask(about: acls, .to(.controller)) { batch in
-            var request = CreateAclsRequest()
-            request.creations = batch.map(creation)
-            return request
+        let results = try await client.ask(about: acls, .to(.controller)) {
+            CreateAclsRequest($0)
         } entries: { response, batch in
-            zip(batch, response.results).map {
-                .init($0, (), code: $1.errorCode, $0.subject, message: $1.errorMessage)
-            }
+            zip(batch, response.results).map { .init($0, (), $1, $0.subject) }
         }
         return client.failures.values(of: acls, in: results).map(\.key)
     }
@@ -118,23 +111,10 @@ enum AclGrant: Command {
     /// Empty if the caller may not read the brokers' configuration.
     static func superUsers(of cluster: ClusterClient) async -> [Principal] {
         guard let node = cluster.routes.brokers.keys.min() else { return [] }
-        var resource = DescribeConfigsRequest.DescribeConfigsResource()
-        resource.resourceType = ConfigValues.Key.Resource.broker.rawValue
-        (resource.resourceName, resource.configurationKeys) = ("\(node)", ["super.users"])
-        var request = DescribeConfigsRequest()
-        request.resources = [resource]
+        let request = DescribeConfigsRequest(.broker, ["\(node)"], keys: ["super.users"])
         let response = try? await cluster.sendOnce(request, to: .broker(node))
         let text = response?.results.first?.configs.first?.value ?? ""
         return text.split(separator: ";").compactMap { Principal(String($0)) }
-    }
-
-    private static func creation(_ acl: AclBinding) -> CreateAclsRequest.AclCreation {
-        var entry = CreateAclsRequest.AclCreation()
-        (entry.resourceType, entry.resourceName) = (acl.resourceType.rawValue, acl.resourceName)
-        entry.resourcePatternType = acl.pattern.rawValue
-        (entry.principal, entry.host) = ("\(acl.principal)", acl.host)
-        (entry.operation, entry.permissionType) = (acl.operation.rawValue, acl.permission.rawValue)
-        return entry
     }
 }
 
@@ -167,11 +147,8 @@ enum AclRevoke: Command {
     /// Returns those that are gone; the others are reported.
     static func delete(_ acls: [AclBinding], with client: BatchClient) async throws -> [AclBinding]
     {
-        // One exact filter each, so that only what the plan shows is deleted.
-        let results = try await client.ask(about: acls, .to(.controller)) { batch in
-            var request = DeleteAclsRequest()
-            request.filters = batch.map(filter)
-            return request
+        let results = try await client.ask(about: acls, .to(.controller)) {
+            DeleteAclsRequest(reverting: CreateAclsRequest($0))
         } entries: { response, batch in
             zip(batch, response.filterResults).map { acl, result in
                 let failed = result.matchingAcls.first { $0.errorCode != 0 }
@@ -181,18 +158,6 @@ enum AclRevoke: Command {
             }
         }
         return client.failures.values(of: acls, in: results).map(\.key)
-    }
-
-    private static func filter(_ acl: AclBinding) -> DeleteAclsRequest.DeleteAclsFilter {
-        var filter = DeleteAclsRequest.DeleteAclsFilter()
-        filter.resourceTypeFilter = acl.resourceType.rawValue
-        filter.resourceNameFilter = acl.resourceName
-        filter.patternTypeFilter = acl.pattern.rawValue
-        (filter.principalFilter, filter.hostFilter) = ("\(acl.principal)", acl.host)
-        (filter.operation, filter.permissionType) = (
-            acl.operation.rawValue, acl.permission.rawValue
-        )
-        return filter
     }
 }
 

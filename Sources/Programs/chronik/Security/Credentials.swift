@@ -1,5 +1,4 @@
 import Authentication
-import Bytes
 import Cryptography
 import KafkaClient
 import KafkaMessages
@@ -62,15 +61,13 @@ struct Credentials {
         }
         for mechanism in mechanisms {
             let salt = random.bytes(Scram.saltBytes)
-            var entry = AlterUserScramCredentialsRequest.ScramCredentialUpsertion()
-            (entry.name, entry.mechanism, entry.salt) = (user, mechanism.rawValue, ByteSlice(salt))
-            entry.iterations = ScramCredential.allowedIterations.lowerBound
-            entry.saltedPassword = ByteSlice(
-                mechanism.saltedPassword(password.bytes, salt: salt, iterations: entry.iterations)
+            let request = AlterUserScramCredentialsRequest(
+                user: user,
+                mechanism,
+                password: password.bytes,
+                salt: salt
             )
-            let done = try await alter([user], mechanism) { request, _ in
-                request.upsertions = [entry]
-            }
+            let done = try await alter([user], mechanism) { _ in request }
             if done.isEmpty { break }
             changed.append(mechanism)
         }
@@ -78,28 +75,19 @@ struct Credentials {
 
     /// The users whose credential is gone; the others are reported.
     func delete(_ mechanism: ScramMechanism, of users: [String]) async throws -> [String] {
-        try await alter(users, mechanism) { request, batch in
-            request.deletions = batch.map { user in
-                var entry = AlterUserScramCredentialsRequest.ScramCredentialDeletion()
-                (entry.name, entry.mechanism) = (user, mechanism.rawValue)
-                return entry
-            }
-        }
+        try await alter(users, mechanism) { .init(deleting: mechanism, of: $0) }
     }
 
     private func alter(
         _ users: [String],
         _ mechanism: ScramMechanism,
-        _ fill: (inout AlterUserScramCredentialsRequest, [String]) -> Void
+        _ request: ([String]) -> AlterUserScramCredentialsRequest
     ) async throws -> [String] {
-        let results = try await client.ask(about: users, .to(.controller)) { batch in
-            var request = AlterUserScramCredentialsRequest()
-            fill(&request, batch)
-            return request
+        let results = try await client.ask(about: users, .to(.controller)) {
+            request($0)
         } entries: { response, _ in
             response.results.map {
-                let subject = "\(Self.name(of: mechanism)) of user \($0.user)"
-                return .init($0.user, (), code: $0.errorCode, subject, message: $0.errorMessage)
+                .init($0.user, (), $0, "\(Self.name(of: mechanism)) of user \($0.user)")
             }
         }
         return client.failures.values(of: users, in: results).map(\.key)

@@ -1,25 +1,18 @@
 import Arguments
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import Platform
 import Security
 
-enum QuotaKey: String, CaseIterable {
-    case producerByteRate = "producer_byte_rate"
-    case consumerByteRate = "consumer_byte_rate"
-    case requestPercentage = "request_percentage"
-    case controllerMutationRate = "controller_mutation_rate"
-    case connectionCreationRate = "connection_creation_rate"
+extension QuotaKey {
+    /// The keys in the order of the command's columns and help.
+    fileprivate static let listed: [Self] = [
+        .producerByteRate, .consumerByteRate, .requestPercentage, .controllerMutationRate,
+        .connectionCreationRate,
+    ]
 
-    private var countsBytes: Bool { self == .producerByteRate || self == .consumerByteRate }
-
-    /// Byte rates take units, as in `10MiB`.
-    func value(of text: String) -> Double? {
-        let value = countsBytes ? ByteSize.rate(text).map { Double($0) } : Double(text)
-        return value.flatMap { $0.isFinite && $0 > 0 ? $0 : nil }
-    }
-
-    func cell(_ value: Double?) -> Cell {
+    fileprivate func cell(_ value: Double?) -> Cell {
         guard let value else { return .none }
         guard let whole = Int64(exactly: value) else {
             return Cell(text: "\(value)", json: .number(value))
@@ -85,7 +78,7 @@ struct QuotaEntity: Hashable {
 
     static func table(_ quotas: [Self: [QuotaKey: Double]]) -> Table {
         // Scripts may read the columns by position, so those of an address come last.
-        let keys = QuotaKey.allCases.filter { $0 != .connectionCreationRate }
+        let keys = QuotaKey.listed.filter { $0 != .connectionCreationRate }
         let rate = QuotaKey.connectionCreationRate
         let rows = quotas.sorted { $0.key.sortKey < $1.key.sortKey }.map {
             entity,
@@ -108,21 +101,10 @@ struct QuotaEntity: Hashable {
         in cluster: ClusterClient,
         _ context: CommandContext
     ) async throws {
-        var entry = AlterClientQuotasRequest.EntryData()
-        entry.entity = names.sorted { $0.key < $1.key }.map { type, name in
-            var part = AlterClientQuotasRequest.EntityData()
-            (part.entityType, part.entityName) = (type, name)
-            return part
-        }
-        entry.ops = changes.map { key, value in
-            var operation = AlterClientQuotasRequest.OpData()
-            (operation.key, operation.value, operation.remove) = (
-                key.rawValue, value ?? 0, value == nil
-            )
-            return operation
-        }
-        var request = AlterClientQuotasRequest()
-        request.entries = [entry]
+        let request = AlterClientQuotasRequest(
+            entity: names.sorted { $0.key < $1.key }.map { ($0.key, $0.value) },
+            changes.map { ($0.key.rawValue, $0.value) }
+        )
         let response = try await cluster.send(request, to: .controller) {
             $0.entries.map(\.errorCode)
         }
@@ -166,7 +148,7 @@ enum QuotaSet: Command {
             else {
                 return nil
             }
-            return key.value(of: pair.value).map { (key, $0) }
+            return key.value(of: pair.value).flatMap { $0.isFinite && $0 > 0 ? (key, $0) : nil }
         },
         count: .oneOrMore,
         "producer_byte_rate or consumer_byte_rate, such as 10MiB; request_percentage;"
@@ -185,12 +167,11 @@ enum QuotaSet: Command {
 }
 
 enum QuotaUnset: Command {
+    private static let choices = ValueKind.choice(QuotaKey.listed.map { ($0.rawValue, $0) })
     static let keys = Positional(
-        ValueKind<QuotaKey>(
-            "KEY",
-            expected: ValueKind<QuotaKey>.cases.expected,
-            completion: ValueKind<QuotaKey>.cases.completion
-        ) { QuotaKey(rawValue: $0) },
+        ValueKind<QuotaKey>("KEY", expected: choices.expected, completion: choices.completion) {
+            QuotaKey(rawValue: $0)
+        },
         count: .any,
         "The quotas to remove [all of the entity's]."
     )
@@ -205,7 +186,7 @@ enum QuotaUnset: Command {
         let cluster = try await context.connect()
         let current = try await QuotaEntity.all(in: cluster)[entity] ?? [:]
         let asked = context.arguments.all(keys)
-        let keys = (asked.isEmpty ? QuotaKey.allCases : asked.distinct).filter {
+        let keys = (asked.isEmpty ? QuotaKey.listed : asked.distinct).filter {
             current[$0] != nil
         }
         guard !keys.isEmpty else {

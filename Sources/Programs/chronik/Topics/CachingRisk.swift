@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaClient
 import KafkaMessages
 import Platform
 
@@ -20,7 +21,7 @@ struct CachingRisk {
 
     /// What holds after the changes; `nil` if they change nothing about it.
     init?(
-        after changes: [ConfigResource.Change],
+        after changes: [ConfigChange],
         to resource: ConfigResource,
         _ entries: [ConfigEntry],
         _ client: BatchClient

@@ -23,7 +23,7 @@ struct LossQueries {
         )
     }
 
-    /// Of giving topic keys new values: in one topic, or as defaults for `nil`.
+    /// The loss from new values of topic keys, set in one topic or, for `nil`, as defaults.
     ///
     /// - Returns: `nil` if no topic would lose a record that it keeps now.
     func ofSetting(_ values: [String: String], in name: String?) async throws -> Loss? {
@@ -59,29 +59,21 @@ struct LossQueries {
         return (loss, await DeletedState(offsets).differences(client))
     }
 
-    /// Of the partitions whose leaders respond.
+    /// The bounds of the partitions whose leaders respond.
     private func bounds(
         of partitions: [TopicPartition],
         time: Int64?
     ) async -> [TopicPartition: OffsetBounds] {
-        func offsets(
-            _ position: OffsetLookup.Position,
-            of partitions: some Sequence<TopicPartition>
-        ) async -> [TopicPartition: Int64] {
-            let timeout = min(client.cluster.settings.retryTimeout, Self.retryTimeout)
-            let results = try? await OffsetLookup(position, in: client.cluster)
-                .results(of: Array(partitions), retryTimeout: timeout)
-            return results?.compactMapValues { try? $0.get() } ?? [:]
+        let timeout = min(client.cluster.settings.retryTimeout, Self.retryTimeout)
+        let found = await OffsetBounds.find(partitions, time: time) { position, partitions in
+            do throws(ClientError) {
+                return try await OffsetLookup(position, in: client.cluster)
+                    .results(of: partitions, retryTimeout: timeout)
+            } catch {
+                return partitions.reduce(into: OffsetLookup.Results()) { $0[$1] = .failure(error) }
+            }
         }
-        let starts = await offsets(.earliest, of: partitions)
-        let ends = await offsets(.latest, of: starts.keys)
-        var atTime = ends
-        if let time { atTime = await offsets(.time(time), of: ends.keys) }
-        return atTime.reduce(into: [:]) { bounds, found in
-            guard let start = starts[found.key], let end = ends[found.key] else { return }
-            let first = found.value < 0 ? nil : found.value
-            bounds[found.key] = OffsetBounds(start: start, end: end, atTime: first)
-        }
+        return found.compactMapValues { try? $0.get() }
     }
 }
 

@@ -38,13 +38,8 @@ enum TopicCreate: Command {
         let arguments = context.arguments
         let names = arguments.all(names).distinct
         let isDryRun = arguments[Plan.dryRun]
-        var template = CreateTopicsRequest.CreatableTopic()
-        template.numPartitions = arguments[partitions] ?? -1
-        template.replicationFactor = arguments[replicas] ?? -1
-        template.configs = arguments.all(config).map { pair in
-            var entry = CreateTopicsRequest.CreatableTopicConfig()
-            (entry.name, entry.value) = (pair.key, ConfigUnits.plain(pair.value, of: pair.key))
-            return entry
+        let configs: [ConfigChange] = arguments.all(config).map {
+            ($0.key, ConfigUnits.plain($0.value, of: $0.key))
         }
         let fitting = BatchClient.itemsPerRequest / Int(arguments[partitions] ?? 1)
         let limit = max(1, min(TopicBatch.topics, fitting))
@@ -55,25 +50,17 @@ enum TopicCreate: Command {
                 limit: limit,
                 inFlight: TopicBatch.inFlight
             ) {
-                var request = CreateTopicsRequest()
+                var request = CreateTopicsRequest(
+                    $0,
+                    partitions: arguments[partitions] ?? -1,
+                    replicas: arguments[replicas] ?? -1,
+                    configs: configs,
+                    timeoutMs: BatchClient.changeTimeoutMilliseconds
+                )
                 request.validateOnly = isDryRun
-                request.timeoutMs = BatchClient.changeTimeoutMilliseconds
-                request.topics = $0.map { name in
-                    var topic = template
-                    topic.name = name
-                    return topic
-                }
                 return request
             } entries: { response, _ in
-                response.topics.map {
-                    .init(
-                        $0.name,
-                        $0,
-                        code: $0.errorCode,
-                        "topic \($0.name)",
-                        message: $0.errorMessage
-                    )
-                }
+                response.topics.map { .init($0.name, $0, $0, "topic \($0.name)") }
             }
             var table = Table(["topic", "partitions", "replicas", "status"])
             var (singles, pairs): ([String], [String]) = ([], [])
@@ -91,7 +78,7 @@ enum TopicCreate: Command {
                     if topic.replicationFactor == 2 { pairs.append(name) }
                     risk = CachingRisk(replicas: Int(topic.replicationFactor), context) { key in
                         topic.configs?.first { $0.name == key }?.value
-                            ?? template.configs.last { $0.name == key }?.value
+                            ?? configs.last { $0.key == key }?.value
                     }
                 }
             }
@@ -149,7 +136,6 @@ enum TopicDelete: Command {
                 differences: loss.differences
             )
             guard try await plan.confirm(context) else { return }
-            // By id: a topic that took the name while the plan was shown is not the one confirmed.
             let names = Dictionary(topics.map { ($0.id, $0.name) }) { $1 }
             let ids = topics.map(\.id)
             let results = try await client.ask(
@@ -159,24 +145,11 @@ enum TopicDelete: Command {
                 limit: TopicBatch.topics,
                 inFlight: TopicBatch.inFlight
             ) {
-                var request = DeleteTopicsRequest()
-                request.timeoutMs = BatchClient.changeTimeoutMilliseconds
-                request.topics = $0.map { id in
-                    var topic = DeleteTopicsRequest.DeleteTopicState()
-                    topic.topicId = id
-                    return topic
-                }
-                return request
+                DeleteTopicsRequest(ids: $0, timeoutMs: BatchClient.changeTimeoutMilliseconds)
             } entries: { response, _ in
                 response.responses.map {
                     let name = names[$0.topicId] ?? ""
-                    return .init(
-                        $0.topicId,
-                        name,
-                        code: $0.errorCode,
-                        "topic \(name)",
-                        message: $0.errorMessage
-                    )
+                    return .init($0.topicId, name, $0, "topic \(name)")
                 }
             }
             let rows = client.failures.values(of: ids, in: results).map {
@@ -223,22 +196,13 @@ enum TopicAddPartitions: Command {
                 + "existing keys to other partitions."
             guard try await Plan(summary, steps: change).confirm(context) else { return }
             let results = try await client.ask(about: [topic.name], .to(.controller)) { _ in
-                var entry = CreatePartitionsRequest.CreatePartitionsTopic()
-                (entry.name, entry.count, entry.assignments) = (topic.name, total, nil)
-                var request = CreatePartitionsRequest()
-                request.topics = [entry]
-                request.timeoutMs = BatchClient.changeTimeoutMilliseconds
-                return request
+                CreatePartitionsRequest(
+                    topic: topic.name,
+                    total: total,
+                    timeoutMs: BatchClient.changeTimeoutMilliseconds
+                )
             } entries: { response, _ in
-                response.results.map {
-                    .init(
-                        $0.name,
-                        (),
-                        code: $0.errorCode,
-                        "topic \($0.name)",
-                        message: $0.errorMessage
-                    )
-                }
+                response.results.map { .init($0.name, (), $0, "topic \($0.name)") }
             }
             try results[topic.name]?.get()
             let row: [Cell] = [.name(topic.name), .integer(total), "added"]

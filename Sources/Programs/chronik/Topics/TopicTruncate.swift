@@ -76,21 +76,11 @@ enum TopicTruncate: Command {
     ) async throws -> [[Cell]] {
         let partitions = starts.keys.sorted()
         let refusal = await policyRefusal(of: partitions.first?.topic ?? "", with: client)
-        let results = try await client.ask(about: partitions, .leader(\.self)) { batch in
-            var request = DeleteRecordsRequest()
-            request.timeoutMs = BatchClient.changeTimeoutMilliseconds
-            request.topics = batch.byTopic.map { name, indexes in
-                var topic = DeleteRecordsRequest.DeleteRecordsTopic()
-                topic.name = name
-                topic.partitions = indexes.map { index in
-                    var entry = DeleteRecordsRequest.DeleteRecordsPartition()
-                    entry.partitionIndex = index
-                    entry.offset = starts[TopicPartition(topic: name, partition: index)] ?? 0
-                    return entry
-                }
-                return topic
-            }
-            return request
+        let results = try await client.ask(about: partitions, .leader(\.self)) {
+            DeleteRecordsRequest(
+                before: starts.only($0),
+                timeoutMs: BatchClient.changeTimeoutMilliseconds
+            )
         } entries: { response, _ in
             response.topics.flatMap { topic in
                 topic.partitions.map {

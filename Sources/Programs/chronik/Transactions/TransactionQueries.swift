@@ -84,26 +84,14 @@ struct TransactionQueries {
 
     /// The open transactions of these partitions; a partition with an error is reported.
     func open(in partitions: [TopicPartition]) async throws(ClientError) -> [OpenTransaction] {
-        let results = try await client.ask(about: partitions, .leader(\.self)) { batch in
-            var request = DescribeProducersRequest()
-            request.topics = batch.byTopic.map { name, indexes in
-                var topic = DescribeProducersRequest.TopicRequest()
-                (topic.name, topic.partitionIndexes) = (name, indexes)
-                return topic
-            }
-            return request
+        let results = try await client.ask(about: partitions, .leader(\.self)) {
+            DescribeProducersRequest($0)
         } entries: { response, _ in
             response.topics.flatMap { topic in
                 topic.partitions.map {
                     let id = TopicPartition(topic: topic.name, partition: $0.partitionIndex)
                     let open = $0.activeProducers.filter { $0.currentTxnStartOffset >= 0 }
-                    return .init(
-                        id,
-                        open,
-                        code: $0.errorCode,
-                        "partition \(id)",
-                        message: $0.errorMessage
-                    )
+                    return .init(id, open, $0, "partition \(id)")
                 }
             }
         }

@@ -24,10 +24,6 @@ struct SourceAcls: Sendable {
 ///
 /// A source that lacks the API of one of them has none.
 struct SourceRules: Sendable {
-    /// In the filters of DescribeAcls.
-    private static let any: Int8 = 1
-    private static let subscriptionResource: Int8 = 16
-
     let client: ClusterClient
 
     init(_ source: SourceCluster) { client = source.client }
@@ -37,10 +33,7 @@ struct SourceRules: Sendable {
 
     /// `nil` if the source has no authorizer.
     func acls(at broker: Destination = .any) async throws(ClientError) -> SourceAcls? {
-        var request = DescribeAclsRequest()
-        (request.resourceTypeFilter, request.patternTypeFilter) = (Self.any, Self.any)
-        (request.operation, request.permissionType) = (Self.any, Self.any)
-        (request.resourceNameFilter, request.principalFilter, request.hostFilter) = (nil, nil, nil)
+        let request = DescribeAclsRequest.all
         guard let response = try await send(request, to: broker, \.errorCode, "ACLs") else {
             return nil
         }
@@ -135,14 +128,9 @@ struct SourceRules: Sendable {
             \.errorCode,
             "client metrics subscriptions"
         )
-        var request = DescribeConfigsRequest()
-        request.resources = (listed?.configResources ?? []).map {
-            var resource = DescribeConfigsRequest.DescribeConfigsResource()
-            resource.resourceType = Self.subscriptionResource
-            (resource.resourceName, resource.configurationKeys) = ($0.resourceName, nil)
-            return resource
-        }
-        guard !request.resources.isEmpty else { return [:] }
+        let names = (listed?.configResources ?? []).map(\.resourceName)
+        guard !names.isEmpty else { return [:] }
+        let request = DescribeConfigsRequest(.clientMetrics, names)
         var all: [String: [String: String]] = [:]
         for result in try await client.send(request, versions: 1...Int16.max).results {
             try ClientError.check(

@@ -71,14 +71,7 @@ struct CutReader {
         }
         let responses = await client.concurrently(byLeader.sorted { $0.key < $1.key }) {
             [client] led async throws(ClientError) in
-            var request = DescribeProducersRequest()
-            request.topics = Dictionary(grouping: led.value, by: \.topic)
-                .sorted { $0.key < $1.key }.map { name, ids in
-                    var topic = DescribeProducersRequest.TopicRequest()
-                    (topic.name, topic.partitionIndexes) = (name, ids.map(\.partition))
-                    return topic
-                }
-            return try await client.sendOnce(request, to: .broker(led.key))
+            try await client.sendOnce(DescribeProducersRequest(led.value), to: .broker(led.key))
         }
         var producers: [TopicPartition: [Int64]] = [:]
         for topic in responses.compactMap({ try? $0.get() }).flatMap(\.topics) {

@@ -100,8 +100,8 @@ struct SourcePositionReader {
         of group: String,
         isStable: Bool
     ) async throws(ClientError) -> GroupPositions {
-        var request = OffsetFetchRequest()
-        (request.groupId, request.topics, request.requireStable) = (group, nil, isStable)
+        var request = OffsetFetchRequest(group: group, nil)
+        request.requireStable = isStable
         let response = try await client.send(request, to: .group(group), versions: 2...7) {
             [$0.errorCode]
         }

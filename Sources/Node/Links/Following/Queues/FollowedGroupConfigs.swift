@@ -10,7 +10,6 @@ import ShareDelivery
 actor FollowedGroupConfigs: LoopActor, FollowedState {
     typealias Changes = [(group: String, plan: GroupConfigRules.Plan)]
 
-    private static let groupResource: Int8 = 32
     private static let groupsPerRequest = 200
 
     nonisolated let loop: EventLoop
@@ -221,7 +220,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
         _ client: ClusterClient
     ) async throws(ClientError) -> Set<String>? {
         var request = ListConfigResourcesRequest()
-        request.resourceTypes = [groupResource]
+        request.resourceTypes = [ConfigResourceType.group.rawValue]
         do {
             let response = try await client.send(request, versions: 1...Int16.max)
             guard response.errorCode == 0 else { return nil }
@@ -239,13 +238,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
     ) async throws(ClientError) -> [Result<[SourceConfig], ClientError>] {
         var results: [String: DescribeConfigsResponse.DescribeConfigsResult] = [:]
         for batch in groups.filter({ !$0.isEmpty }).batches(of: groupsPerRequest) {
-            var request = DescribeConfigsRequest()
-            request.resources = batch.map {
-                var resource = DescribeConfigsRequest.DescribeConfigsResource()
-                (resource.resourceType, resource.resourceName) = (groupResource, $0)
-                resource.configurationKeys = nil
-                return resource
-            }
+            let request = DescribeConfigsRequest(.group, Array(batch))
             for result in try await client.send(request, versions: 1...Int16.max).results {
                 results[result.resourceName] = result
             }

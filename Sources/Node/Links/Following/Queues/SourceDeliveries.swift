@@ -51,11 +51,11 @@ struct SourceDeliveries: Sendable {
         _ named: [Asked]?,
         into states: inout States
     ) async throws(ClientError) -> [TopicPartition] {
-        var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
-        (asked.groupId, asked.topics) = (group, named)
-        asked.unknownTaggedFields = [.init(tag: PrivateTag.shareProgress, data: ByteSlice())]
-        var request = DescribeShareGroupOffsetsRequest()
-        request.groups = [asked]
+        var request = DescribeShareGroupOffsetsRequest(groups: [group])
+        request.groups[0].topics = named
+        request.groups[0].unknownTaggedFields = [
+            .init(tag: PrivateTag.shareProgress, data: ByteSlice())
+        ]
         let response = try await client.send(request, to: .group(group)) {
             $0.groups.map(\.errorCode)
         }

@@ -21,26 +21,17 @@ struct ConfigurationEdit {
 /// Edits of one resource's configuration, which the cluster has validated for the caller.
 struct ConfigurationUpdate: Sendable {
     let edits: [ConfigurationEdit]
-    private var request = IncrementalAlterConfigsRequest()
+    private let request: IncrementalAlterConfigsRequest
 
     init(
         of name: String,
-        type: Int8,
+        type: ConfigResourceType,
         _ parameters: ConsoleParameters,
         client: ConsoleClient
     ) async throws(ConsoleError) {
         edits = try ConfigurationEdit.all(in: parameters)
         guard !edits.isEmpty else { throw ConsoleError(400, "configuration names no key") }
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName) = (type, name)
-        resource.configs = edits.map { edit in
-            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
-            // Kafka's operations: 0 sets, and 1 deletes.
-            (entry.name, entry.value) = (edit.name, edit.value?.asWireString)
-            entry.configOperation = edit.value == nil ? 1 : 0
-            return entry
-        }
-        request.resources = [resource]
+        request = .init(type, name, edits.map { ($0.name, $0.value?.asWireString) })
         var trial = request
         trial.validateOnly = true
         try await Self.send(trial, as: client)
@@ -52,8 +43,7 @@ struct ConfigurationUpdate: Sendable {
         _ request: IncrementalAlterConfigsRequest,
         as client: ConsoleClient
     ) async throws(ConsoleError) {
-        let result = try await client.send(request, version: 1).responses.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        try await client.send(request, version: 1).responses.onlySuccess()
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {

@@ -1,6 +1,7 @@
 import Admin
 import ClusterMetadata
 import Coordinators
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
@@ -9,19 +10,12 @@ import Platform
 import Security
 import Undo
 
-/// Sets the offsets of a group without members in one topic, by a request of the caller's.
+/// Sets the offsets in one topic of a group without members.
 struct OffsetReset: ConsoleChange {
     private enum Kind: String, CaseIterable { case start, end, offset, time }
 
-    private struct Change {
-        let partition: Int32
-        let offset: Int64
-        let end: Int64
-    }
-
     private let group: GroupLag
-    private let topic: MetadataImage.Topic
-    private let changes: [Change]
+    private let steps: [SeekStep]
     let plan: ChangePlan
 
     var undoSubject: ActSummary.Subject? { .group(group.summary.id) }
@@ -31,7 +25,7 @@ struct OffsetReset: ConsoleChange {
         if !client.mayResetConsumerGroups { try client.requireWriteAccess() }
     }
 
-    /// Checks what the commit will, so that a dry run is refused where the reset would be.
+    /// Checks the same ACLs as the commit, so that a dry run is refused if the reset would be.
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         let groupID = try parameters.text("group")
         let kind: Kind = try parameters.choice("to")
@@ -53,47 +47,45 @@ struct OffsetReset: ConsoleChange {
         let group = try await GroupPages(client: client).find(groupID)
         if group.summary.type == .share { try client.requireWriteAccess() }
         guard group.summary.members == 0 else { throw .groupHasMembers }
-        let changes = try await Self.changes(to: target, of: partitions, in: topic, client)
-        let offsets = changes.prefix(32).map { "\($0.partition)=\($0.offset)" }
-        self.group = group
-        self.topic = topic
-        self.changes = changes
+        let steps = try await Self.steps(of: group, to: target, partitions, in: topic, client)
+        let offsets = steps.prefix(32).map { "\($0.partition.partition)=\($0.new)" }
+        (self.group, self.steps) = (group, steps)
         plan = ChangePlan(
             resource: "group:\(group.summary.id)",
-            summary: "\(changes.count) partitions of \(topic.name) to \(kind): "
+            summary: "\(steps.count) partitions of \(topic.name) to \(kind): "
                 + offsets.joined(separator: " ")
         )
     }
 
     func response(summary: String, isDryRun: Bool) -> JSONValue {
-        var current: [Int32: Int64] = [:]
-        for lag in group.partitions where lag.id.topic == topic.name {
-            current[lag.id.partition] = lag.committedOffset
-        }
-        let rows = changes.map { change in
+        let rows = steps.map { step in
             JSONValue.object([
-                "partition": .integer(change.partition),
-                "current_offset": .offset(current[change.partition]),
-                "new_offset": .offset(change.offset), "lag": .integer(change.end &- change.offset),
+                "partition": .integer(step.partition.partition),
+                "current_offset": .offset(step.old),
+                "new_offset": .offset(step.new), "lag": .integer(step.lag),
             ])
         }
         return .object(["dry_run": .bool(isDryRun), "partitions": .array(rows)])
     }
 
-    private static func changes(
+    private static func steps(
+        of group: GroupLag,
         to target: OffsetTarget,
-        of partitions: [Int32],
+        _ partitions: [Int32],
         in topic: MetadataImage.Topic,
         _ client: ConsoleClient
-    ) async throws(ConsoleError) -> [Change] {
+    ) async throws(ConsoleError) -> [SeekStep] {
         let time: Int64? = if case .time(let time) = target { time } else { nil }
         let bounds = await client.bounds(of: partitions, in: topic, time: time)
-        var changes: [Change] = []
+        let current = Dictionary(group.partitions.map { ($0.id, $0.committedOffset) }) { $1 }
+        var steps: [SeekStep] = []
         for index in partitions {
             do throws(ConsoleError) {
-                guard let found = try bounds[index]?.get(), let offset = target.offset(in: found)
+                let id = TopicPartition(topic: topic.name, partition: index)
+                guard let found = try bounds[index]?.get(),
+                    let step = SeekStep(id, in: found, from: current[id], to: target)
                 else { continue }
-                changes.append(Change(partition: index, offset: offset, end: found.end))
+                steps.append(step)
             } catch {
                 throw ConsoleError(
                     error.status,
@@ -101,44 +93,28 @@ struct OffsetReset: ConsoleChange {
                 )
             }
         }
-        return changes
+        return steps
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
         if group.summary.type == .share {
             try await restart(as: client)
         } else {
-            try await commit(as: client)
+            try await client.commit(.init(group: group.summary.id, steps.newOffsets))
         }
         return "Reset the group \(group.summary.id.wireText)."
     }
 
     private func restart(as client: ConsoleClient) async throws(ConsoleError) {
         let node = try GroupPages(client: client).coordinator(of: group.summary.id)
-        var entry = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestTopic()
-        entry.topicName = topic.name
-        entry.partitions = changes.map { change in
-            var partition = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition()
-            (partition.partitionIndex, partition.startOffset) = (change.partition, change.offset)
-            return partition
-        }
-        var request = AlterShareGroupOffsetsRequest()
-        (request.groupId, request.topics) = (group.summary.id, [entry])
+        let request = AlterShareGroupOffsetsRequest(
+            group: group.summary.id,
+            starts: steps.newOffsets
+        )
         let response = try await client.send(request, version: 0, to: node)
         try ConsoleError.check(response.errorCode, response.errorMessage)
         for partition in response.responses.flatMap(\.partitions) {
             try ConsoleError.check(partition.errorCode, partition.errorMessage)
         }
-    }
-
-    private func commit(as client: ConsoleClient) async throws(ConsoleError) {
-        let positions = changes.map { change in
-            var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
-            (partition.partitionIndex, partition.committedOffset) = (
-                change.partition, change.offset
-            )
-            return partition
-        }
-        try await client.commit(positions, of: topic.name, in: group.summary.id)
     }
 }

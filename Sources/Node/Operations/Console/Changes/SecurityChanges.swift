@@ -1,6 +1,5 @@
 import Admin
 import Authentication
-import Bytes
 import ClusterMetadata
 import ControlPlane
 import Cryptography
@@ -11,7 +10,7 @@ import NodeCore
 import Platform
 import Security
 
-/// A stored user, as a caller who may change users finds it.
+/// The user that a change names; looking it up needs Alter on the cluster.
 private struct StoredUser {
     typealias Request = AlterUserScramCredentialsRequest
 
@@ -33,8 +32,7 @@ private struct StoredUser {
     static func send(_ requests: [Request], as client: ConsoleClient) async throws(ConsoleError) {
         for (done, request) in requests.enumerated() {
             do throws(ConsoleError) {
-                let result = try await client.send(request, version: 0).results.only()
-                try ConsoleError.check(result.errorCode, result.errorMessage)
+                try await client.send(request, version: 0).results.onlySuccess()
             } catch  where done > 0 {
                 throw ConsoleError(503, "only one SCRAM mechanism was changed: \(error.message)")
             }
@@ -69,16 +67,12 @@ struct PasswordChange: ConsoleChange {
         let requests = await client.worker.run {
             ScramMechanism.allCases.map { mechanism in
                 let salt = client.options.random.bytes(Scram.saltBytes)
-                var entry = StoredUser.Request.ScramCredentialUpsertion()
-                (entry.name, entry.mechanism) = (user.name, mechanism.rawValue)
-                entry.salt = ByteSlice(salt)
-                entry.iterations = ScramCredential.allowedIterations.lowerBound
-                entry.saltedPassword = ByteSlice(
-                    mechanism.saltedPassword(password, salt: salt, iterations: entry.iterations)
+                return StoredUser.Request(
+                    user: user.name,
+                    mechanism,
+                    password: password,
+                    salt: salt
                 )
-                var request = StoredUser.Request()
-                request.upsertions = [entry]
-                return request
             }
         }
         try await StoredUser.send(requests, as: client)
@@ -119,13 +113,7 @@ struct UserDeletion: ConsoleChange {
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        let requests = user.mechanisms.map { mechanism in
-            var entry = StoredUser.Request.ScramCredentialDeletion()
-            (entry.name, entry.mechanism) = (user.name, mechanism.rawValue)
-            var request = StoredUser.Request()
-            request.deletions = [entry]
-            return request
-        }
+        let requests = user.mechanisms.map { StoredUser.Request(deleting: $0, of: [user.name]) }
         try await StoredUser.send(requests, as: client)
         return "Deleted the user \(user.name.wireText)."
     }
@@ -133,6 +121,7 @@ struct UserDeletion: ConsoleChange {
 
 /// One ACL, in the words of the console's list.
 private struct NamedAcl {
+    /// The principal stays as it was typed, since the broker reports a malformed one.
     var entry = CreateAclsRequest.AclCreation()
     let isDenial: Bool
     let resource: String
@@ -161,6 +150,12 @@ private struct NamedAcl {
             "\(permission) \(principal) to \(operation) on \(type) "
             + "\(pattern == .prefixed ? "prefix " : "")\(name), from \(host == "*" ? "any host" : host)"
     }
+
+    var creation: CreateAclsRequest {
+        var request = CreateAclsRequest()
+        request.creations = [entry]
+        return request
+    }
 }
 
 struct AclCreation: ConsoleChange {
@@ -184,10 +179,7 @@ struct AclCreation: ConsoleChange {
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        var request = CreateAclsRequest()
-        request.creations = [acl.entry]
-        let result = try await client.send(request, version: 3).results.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        try await client.send(acl.creation, version: 3).results.onlySuccess()
         return "Added the ACL: \(acl.description)."
     }
 }
@@ -212,18 +204,8 @@ struct AclDeletion: ConsoleChange {
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        // Every part is given, so that the filter matches this ACL alone.
-        let entry = acl.entry
-        var filter = DeleteAclsRequest.DeleteAclsFilter()
-        (filter.permissionType, filter.operation) = (entry.permissionType, entry.operation)
-        (filter.principalFilter, filter.hostFilter) = (entry.principal, entry.host)
-        filter.resourceTypeFilter = entry.resourceType
-        filter.resourceNameFilter = entry.resourceName
-        filter.patternTypeFilter = entry.resourcePatternType
-        var request = DeleteAclsRequest()
-        request.filters = [filter]
-        let result = try await client.send(request, version: 3).filterResults.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        let request = DeleteAclsRequest(reverting: acl.creation)
+        let result = try await client.send(request, version: 3).filterResults.onlySuccess()
         guard let deleted = result.matchingAcls.first else {
             throw ConsoleError(404, "there is no such ACL")
         }
@@ -234,7 +216,7 @@ struct AclDeletion: ConsoleChange {
 
 /// Sets one quota, or without a value removes it.
 struct QuotaChange: ConsoleChange {
-    private var request = AlterClientQuotasRequest()
+    private let request: AlterClientQuotasRequest
     let plan: ChangePlan
 
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
@@ -242,36 +224,27 @@ struct QuotaChange: ConsoleChange {
         let (entity, key) = (
             try parameters.pairs("entity"), try parameters.choice("key") as QuotaKey
         )
-        var operation = AlterClientQuotasRequest.OpData()
-        (operation.key, operation.remove) = (key.rawValue, !parameters.has("value"))
+        let isRemoval = !parameters.has("value")
         let text = try parameters.text("value", default: "", maxBytes: 64)
-        if !operation.remove {
-            let countsBytes = key == .producerByteRate || key == .consumerByteRate
-            guard let value = countsBytes ? ByteSize.rate(text).map({ Double($0) }) : Double(text)
-            else {
-                let expected = countsBytes ? "a size such as 10MiB" : "a number"
-                throw ConsoleError(400, "value is not valid; expected \(expected)")
-            }
-            operation.value = value
+        let value = isRemoval ? nil : key.value(of: text)
+        guard isRemoval || value != nil else {
+            let expected = key.countsBytes ? "a size such as 10MiB" : "a number"
+            throw ConsoleError(400, "value is not valid; expected \(expected)")
         }
-        var entry = AlterClientQuotasRequest.EntryData()
-        entry.ops = [operation]
-        entry.entity = entity.map { type, name in
-            var part = AlterClientQuotasRequest.EntityData()
-            (part.entityType, part.entityName) = (type, name?.asWireString)
-            return part
-        }
-        request.entries = [entry]
+        request = AlterClientQuotasRequest(
+            entity: entity.map { ($0.name, $0.value?.asWireString) },
+            [(key.rawValue, value)]
+        )
         var trial = request
         trial.validateOnly = true
         try await Self.send(trial, as: client)
         let whom = entity.map { "\($0.name)=\($0.value ?? "(default)")" }.joined(separator: ",")
         plan = ChangePlan(
             resource: "quota:\(whom)",
-            summary: operation.remove
+            summary: isRemoval
                 ? "Remove \(key.rawValue) of \(whom)."
                 : "Set \(key.rawValue) of \(whom) to \(text).",
-            basis: operation.remove ? "" : nil
+            basis: isRemoval ? "" : nil
         )
     }
 
@@ -279,8 +252,7 @@ struct QuotaChange: ConsoleChange {
         _ request: AlterClientQuotasRequest,
         as client: ConsoleClient
     ) async throws(ConsoleError) {
-        let result = try await client.send(request, version: 1).entries.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        try await client.send(request, version: 1).entries.onlySuccess()
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {

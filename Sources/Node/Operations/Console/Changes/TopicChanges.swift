@@ -12,7 +12,7 @@ import Security
 import Undo
 
 extension ConfigurationEdit {
-    /// Whether it decides what is kept, although its change is no act.
+    /// Whether the key decides which records are kept, and its change cannot be undone.
     fileprivate var deletesForGood: Bool {
         !RetentionChange.keys.contains(name)
             && ["retention.", "compaction.", "remote."].contains {
@@ -22,25 +22,25 @@ extension ConfigurationEdit {
 }
 
 struct TopicCreation: ConsoleChange {
-    private var request = CreateTopicsRequest()
+    private let request: CreateTopicsRequest
     let plan: ChangePlan
 
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         let edits = try ConfigurationEdit.all(in: parameters)
-        var topic = CreateTopicsRequest.CreatableTopic()
-        topic.name = try parameters.text("topic", maxBytes: 256)
-        topic.numPartitions = Int32(
-            try parameters.integer("partitions", in: 1...Int(Int32.max), default: -1)
+        let name = try parameters.text("topic", maxBytes: 256)
+        let partitions = try parameters.integer("partitions", in: 1...Int(Int32.max), default: -1)
+        let replicas = try parameters.integer(
+            "replication_factor",
+            in: 1...Int(Int16.max),
+            default: -1
         )
-        topic.replicationFactor = Int16(
-            try parameters.integer("replication_factor", in: 1...Int(Int16.max), default: -1)
+        request = CreateTopicsRequest(
+            [name],
+            partitions: Int32(partitions),
+            replicas: Int16(replicas),
+            configs: edits.map { ($0.name, $0.value) },
+            timeoutMs: ConsoleClient.changeTimeoutMilliseconds
         )
-        topic.configs = edits.map { edit in
-            var entry = CreateTopicsRequest.CreatableTopicConfig()
-            (entry.name, entry.value) = (edit.name, edit.value)
-            return entry
-        }
-        (request.topics, request.timeoutMs) = ([topic], ConsoleClient.changeTimeoutMilliseconds)
         var trial = request
         trial.validateOnly = true
         let result = try await Self.send(trial, as: client)
@@ -59,8 +59,8 @@ struct TopicCreation: ConsoleChange {
             )
         }
         plan = ChangePlan(
-            resource: "topic:\(topic.name)",
-            summary: "Create the topic \(topic.name)\(size).",
+            resource: "topic:\(name)",
+            summary: "Create the topic \(name)\(size).",
             details: edits.map(\.description),
             warnings: warnings
         )
@@ -70,9 +70,7 @@ struct TopicCreation: ConsoleChange {
         _ request: CreateTopicsRequest,
         as client: ConsoleClient
     ) async throws(ConsoleError) -> CreateTopicsResponse.CreatableTopicResult {
-        let result = try await client.send(request, version: 7).topics.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
-        return result
+        try await client.send(request, version: 7).topics.onlySuccess()
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
@@ -93,7 +91,7 @@ struct TopicReconfiguration: ConsoleChange {
         )
         update = try await ConfigurationUpdate(
             of: topic.name,
-            type: ResourceType.topic.rawValue,
+            type: .topic,
             parameters,
             client: client
         )
@@ -167,22 +165,23 @@ struct TopicReconfiguration: ConsoleChange {
 }
 
 struct PartitionAddition: ConsoleChange {
-    private var request = CreatePartitionsRequest()
+    private let request: CreatePartitionsRequest
     let plan: ChangePlan
 
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         let topic = try client.topic(parameters.text("topic"), for: .alter, .createPartitions)
-        var entry = CreatePartitionsRequest.CreatePartitionsTopic()
-        (entry.name, entry.assignments) = (topic.name, nil)
-        entry.count = Int32(try parameters.integer("partitions", in: 1...Int(Int32.max)))
-        (request.topics, request.timeoutMs) = ([entry], ConsoleClient.changeTimeoutMilliseconds)
+        let total = Int32(try parameters.integer("partitions", in: 1...Int(Int32.max)))
+        request = CreatePartitionsRequest(
+            topic: topic.name,
+            total: total,
+            timeoutMs: ConsoleClient.changeTimeoutMilliseconds
+        )
         var trial = request
         trial.validateOnly = true
         try await Self.send(trial, as: client)
         plan = ChangePlan(
             resource: "topic:\(topic.name)",
-            summary:
-                "Grow \(topic.name) from \(topic.partitions.count) to \(entry.count) partitions.",
+            summary: "Grow \(topic.name) from \(topic.partitions.count) to \(total) partitions.",
             warnings: [
                 "Partitions cannot be removed. New records of a key may go to another partition "
                     + "than its earlier ones."
@@ -195,8 +194,7 @@ struct PartitionAddition: ConsoleChange {
         _ request: CreatePartitionsRequest,
         as client: ConsoleClient
     ) async throws(ConsoleError) {
-        let result = try await client.send(request, version: 3).results.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        try await client.send(request, version: 3).results.onlySuccess()
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
@@ -252,13 +250,11 @@ struct TopicDeletion: ConsoleChange {
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        // By id, so that it never hits a new topic of the same name.
-        var entry = DeleteTopicsRequest.DeleteTopicState()
-        entry.topicId = topic.id
-        var request = DeleteTopicsRequest()
-        (request.topics, request.timeoutMs) = ([entry], ConsoleClient.changeTimeoutMilliseconds)
-        let result = try await client.send(request, version: 6).responses.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
+        let request = DeleteTopicsRequest(
+            ids: [topic.id],
+            timeoutMs: ConsoleClient.changeTimeoutMilliseconds
+        )
+        try await client.send(request, version: 6).responses.onlySuccess()
         return "Deleted the topic \(topic.name)."
     }
 }

@@ -1,17 +1,17 @@
-import Admin
+import KafkaClient
 import KafkaProtocol
 import Synchronization
 import Testing
 
-@testable import Operations
-
 @Suite struct OffsetBoundsTests {
+    private typealias Bounds = [Int: Result<OffsetBounds, ClientError>]
+
     @Test func `a record that arrives after the lookup of a time is not skipped`() async {
         let end = Atomic<Int64>(5)
-        let bounds = await OffsetBounds.find([0], time: 1_000) { timestamp, _ in
-            switch timestamp {
-            case -2: return [0: .success(2)]
-            case -1:
+        let bounds: Bounds = await OffsetBounds.find([0], time: 1_000) { position, _ in
+            switch position {
+            case .earliest: return [0: .success(2)]
+            case .latest:
                 // Slower than any lookup that runs beside it.
                 for _ in 0..<1_000 { await Task.yield() }
                 return [0: .success(end.load(ordering: .relaxed))]
@@ -24,11 +24,11 @@ import Testing
     }
 
     @Test func `a partition that has failed is not asked again`() async {
-        let error = ConsoleError(504, "timeout")
-        let asked = Mutex<[[Int32]]>([])
-        let bounds = await OffsetBounds.find([0, 1], time: 7) { timestamp, partitions in
+        let error = ClientError.refused(.requestTimedOut, "offsets")
+        let asked = Mutex<[[Int]]>([])
+        let bounds: Bounds = await OffsetBounds.find([0, 1], time: 7) { position, partitions in
             asked.withLock { $0.append(partitions) }
-            let offset: Int64 = [-2: 0, -1: 9][timestamp] ?? 4
+            let offset: Int64 = position == .earliest ? 0 : position == .latest ? 9 : 4
             return [0: .success(offset), 1: .failure(error)].filter { partitions.contains($0.key) }
         }
         #expect(asked.withLock { $0 } == [[0, 1], [0], [0]])
