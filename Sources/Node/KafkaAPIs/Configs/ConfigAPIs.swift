@@ -1,10 +1,11 @@
+import KafkaMessages
 import NodeCore
 import RecordAPIs
 
 extension SupportedAPIs {
     static let configAPIs: [API] = [
         API {
-            IncrementalAlterConfigsHandler(
+            ConfigChangeHandler<IncrementalAlterConfigsRequest>(
                 cache: $0.cache,
                 metadata: $0.metadata,
                 stores: $0.settings.stores,
@@ -12,7 +13,7 @@ extension SupportedAPIs {
             )
         },
         API {
-            AlterConfigsHandler(
+            ConfigChangeHandler<AlterConfigsRequest>(
                 cache: $0.cache,
                 metadata: $0.metadata,
                 stores: $0.settings.stores,

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 import NodeCore
 import RecordAPIs
 import Security
@@ -7,7 +8,7 @@ import Security
 extension ConfigResource.Name {
     /// Everything but topics and groups belongs to the cluster.
     fileprivate var aclResource: AclResource {
-        switch ConfigResource.Kind(rawValue: type) {
+        switch ConfigResourceType(rawValue: type) {
         case .topic?: .topic(name)
         case .group?: .group(name)
         case .broker?, .brokerLogger?, .clientMetrics?, nil: .cluster
@@ -19,7 +20,7 @@ extension ConfigChanges.Change {
     /// AlterConfigs on the resource, and Write on a dead-letter topic that a group is given.
     fileprivate func denial(_ access: Access) -> Denial? {
         if let denial = access.denial(of: .alterConfigs, on: resource.aclResource) { return denial }
-        guard resource.type == ConfigResource.Kind.group.rawValue else { return nil }
+        guard resource.type == ConfigResourceType.group.rawValue else { return nil }
         for key in keys where key.operation == ConfigChanges.Operation.set.rawValue {
             let target = GroupConfigurationKey.deadLetterTarget(key: key.name, value: key.value)
             if let target, let denial = access.denial(of: .write, on: .topic(target)) {
@@ -29,11 +30,11 @@ extension ConfigChanges.Change {
         return nil
     }
 
-    /// One per key, so that no key is cut off a long line; deleting an unknown key does nothing.
+    /// One audit entry per key, so that no key is cut off a long line; deleting an unknown key does nothing.
     ///
     /// Values are audited only once they were accepted, and secrets never.
     func audited(code: Int16) -> [AdministrativeChange] {
-        guard let kind = ConfigResource.Kind(rawValue: resource.type) else { return [] }
+        guard let kind = ConfigResourceType(rawValue: resource.type) else { return [] }
         let known = Set(kind.keyNames)
         var details = keys.compactMap { key -> String? in
             let ofStore = ListenerStoreKey(key.name)?.key
@@ -58,61 +59,32 @@ extension DescribeConfigsRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.resources, DescribeConfigsResponse(), results: \.results) { asked in
             let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
-            guard let denial = access.denial(of: .describeConfigs, on: name.aclResource) else {
-                return nil
+            return access.denial(of: .describeConfigs, on: name.aclResource).map {
+                .init(name, code: $0.code, message: $0.message)
             }
-            var refused = DescribeConfigsResponse.DescribeConfigsResult()
-            (refused.resourceType, refused.resourceName) = (name.type, name.name)
-            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
-            return refused
-        }
-    }
-}
-
-/// AlterConfigs on each topic or group, and on the cluster for brokers.
-extension AlterConfigsRequest: AdministrativeRequest {
-    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
-        restrict(\.resources, AlterConfigsResponse(), results: \.responses) { asked in
-            let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
-            guard let denial = AlterConfigsHandler.change(asked).denial(access) else { return nil }
-            var refused = AlterConfigsResponse.AlterConfigsResourceResponse()
-            (refused.resourceType, refused.resourceName) = (name.type, name.name)
-            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
-            return refused
-        }
-    }
-
-    package func changes(_ response: AlterConfigsResponse) -> [AdministrativeChange] {
-        guard !validateOnly else { return [] }
-        return zip(resources, response.responses).flatMap { asked, result in
-            AlterConfigsHandler.change(asked).audited(code: result.errorCode)
         }
     }
 }
 
 /// AlterConfigs on each topic or group, and on the cluster for brokers and loggers.
-extension IncrementalAlterConfigsRequest: AdministrativeRequest {
+extension ConfigChangeRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
-        restrict(\.resources, IncrementalAlterConfigsResponse(), results: \.responses) { asked in
-            let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
-            guard let denial = IncrementalAlterConfigsHandler.change(asked).denial(access) else {
-                return nil
+        restrict(\.resources, Response(), results: \.responses) { asked in
+            let change = Self.change(asked)
+            return change.denial(access).map {
+                .init(change.resource, code: $0.code, message: $0.message)
             }
-            var refused = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
-            (refused.resourceType, refused.resourceName) = (name.type, name.name)
-            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
-            return refused
         }
     }
 
-    package func changes(_ response: IncrementalAlterConfigsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: Response) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
-        // ``ConfigChanges`` has audited log levels.
-        return zip(resources, response.responses)
-            .filter { asked, _ in asked.resourceType != ConfigResource.Kind.brokerLogger.rawValue }
-            .flatMap { asked, result in
-                IncrementalAlterConfigsHandler.change(asked).audited(code: result.errorCode)
-            }
+        return zip(resources.map(Self.change), response.responses).flatMap { change, result in
+            // ``ConfigChanges`` has audited the incremental changes of log levels.
+            let isLogger = change.resource.type == ConfigResourceType.brokerLogger.rawValue
+            return isLogger && change.otherKeys == .kept
+                ? [] : change.audited(code: result.errorCode)
+        }
     }
 }
 

@@ -159,10 +159,10 @@ struct ConfigChanges {
         }
     }
 
-    /// Takes away every other key, whatever is set by the time this is decided.
+    /// Deletes all other known keys, since more may be set before the controller decides.
     private static func deletions(of change: Change) -> [MetadataCommand.ConfigAlteration] {
         let given = Set(change.keys.map(\.name))
-        let names = ConfigResource.Kind(rawValue: change.resource.type)?.keyNames ?? []
+        let names = ConfigResourceType(rawValue: change.resource.type)?.keyNames ?? []
         return names.filter { !given.contains($0) }.map { .init($0, .delete) }
     }
 }

@@ -12,26 +12,6 @@ enum ConfigResource {
     case group(String)
     case clientMetrics(String)
 
-    /// The resource types of the protocol.
-    enum Kind: Int8, CaseIterable {
-        case topic = 2
-        case broker = 4
-        case brokerLogger = 8
-        case clientMetrics = 16
-        case group = 32
-
-        /// The keys that can be set.
-        var keyNames: [String] {
-            switch self {
-            case .topic: TopicConfigurationKey.all.map(\.name)
-            case .broker: BrokerConfigurationKeys.all.compactMap(\.brokerKey)
-            case .group: GroupConfigurationKey.all.map(\.definition.name)
-            case .brokerLogger: BrokerLoggers.names
-            case .clientMetrics: ClientMetricsSubscription.keys.map(\.name)
-            }
-        }
-    }
-
     /// A resource as a request names it.
     struct Name: Hashable {
         let type: Int8
@@ -40,7 +20,7 @@ enum ConfigResource {
 
     /// A broker must be registered; any other resource need not exist.
     init(_ asked: Name, on nodeID: Int32, in image: MetadataImage) throws(MetadataError) {
-        switch Kind(rawValue: asked.type) {
+        switch ConfigResourceType(rawValue: asked.type) {
         case .topic?: self = .topic(asked.name)
         case .broker? where asked.name.isEmpty: self = .allBrokers
         case .broker?:
@@ -73,6 +53,19 @@ enum ConfigResource {
                 "resources of type \(asked.type) have no configuration; topics, brokers, loggers,"
                     + " groups and client metrics subscriptions have"
             )
+        }
+    }
+}
+
+extension ConfigResourceType {
+    /// The keys that can be set.
+    var keyNames: [String] {
+        switch self {
+        case .topic: TopicConfigurationKey.all.map(\.name)
+        case .broker: BrokerConfigurationKeys.all.compactMap(\.brokerKey)
+        case .group: GroupConfigurationKey.all.map(\.definition.name)
+        case .brokerLogger: BrokerLoggers.names
+        case .clientMetrics: ClientMetricsSubscription.keys.map(\.name)
         }
     }
 }

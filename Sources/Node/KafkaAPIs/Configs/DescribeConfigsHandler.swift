@@ -19,7 +19,6 @@ struct DescribeConfigsHandler: RequestHandler {
 
     private typealias Resource = DescribeConfigsRequest.DescribeConfigsResource
     private typealias ResourceResult = DescribeConfigsResponse.DescribeConfigsResult
-    private typealias Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 
     /// Each lookup goes through all keys of its resource, however few of them are asked for.
     private static let maxRepeats = 1_000
@@ -27,19 +26,6 @@ struct DescribeConfigsHandler: RequestHandler {
     private struct Asked: Hashable {
         let resource: ConfigResource.Name
         let keys: [String]?
-    }
-
-    /// A key with the layers that set it, the one that counts first.
-    private struct Described {
-        let name: String
-        let value: String?
-        let source: ConfigurationSource
-        let synonyms: [ConfigurationLookup.Layer]
-        let type: ConfigType
-        let isReadOnly: Bool
-        let documentation: String
-        /// What version 0 says in place of the source.
-        let isDefault: Bool
     }
 
     func handle(
@@ -50,14 +36,14 @@ struct DescribeConfigsHandler: RequestHandler {
         let resources = request.resources.distinct {
             Asked(resource: Self.name(of: $0), keys: $0.configurationKeys)
         }
-        // A name of a few bytes asks for kilobytes. The other half of the limit is left for the
-        // refusals, which are about as long as the request's entries.
+        // A short name can ask for kilobytes. The other half of the limit is reserved for the
+        // errors, which are about as long as the request's entries.
         let limit = context.limits.maxResponseBytes / 2
         var bytes = 0
         var response = DescribeConfigsResponse()
         var seen: Set<ConfigResource.Name> = []
         for (index, resource) in resources.enumerated() {
-            var result = ResourceResult()
+            var result = ResourceResult(Self.name(of: resource))
             let isRepeat = !seen.insert(Self.name(of: resource)).inserted
             if isRepeat && index + 1 - seen.count > Self.maxRepeats {
                 result.errorCode = ErrorCode.policyViolation.rawValue
@@ -74,8 +60,6 @@ struct DescribeConfigsHandler: RequestHandler {
                 }
             }
             if bytes > limit { result.errorCode = ErrorCode.policyViolation.rawValue }
-            result.resourceType = resource.resourceType
-            result.resourceName = resource.resourceName
             response.results.append(result)
         }
         // One resource at most, since its warnings take a call to every coordinator.
@@ -113,14 +97,14 @@ struct DescribeConfigsHandler: RequestHandler {
         of request: DescribeConfigsRequest,
         in image: MetadataImage
     ) -> ResourceResult {
-        var result = ResourceResult()
+        var result = ResourceResult(Self.name(of: resource))
         do {
             let known = try ConfigResource(Self.name(of: resource), on: cache.nodeID, in: image)
             let all = try keys(of: known, image)
-            // No list asks for every key, and so does an empty one.
+            // A null or empty list asks for every key.
             let wanted = Set(resource.configurationKeys ?? [])
             result.configs = all.filter { wanted.isEmpty || wanted.contains($0.name) }
-                .map { Self.entry($0, request) }
+                .map { $0.entry(of: known, for: request) }
         } catch {
             result.errorCode = error.code.rawValue
             result.errorMessage = error.message
@@ -131,7 +115,7 @@ struct DescribeConfigsHandler: RequestHandler {
     private func keys(
         of resource: ConfigResource,
         _ image: MetadataImage
-    ) throws(MetadataError) -> [Described] {
+    ) throws(MetadataError) -> [DescribedKey] {
         switch resource {
         case .topic(let name): return try topicKeys(name, image)
         case .allBrokers:
@@ -162,12 +146,7 @@ struct DescribeConfigsHandler: RequestHandler {
                     value: configs[key.name] ?? key.defaultValue,
                     source: configs[key.name] == nil ? .builtIn : .clientMetrics
                 )
-                return Self.described(
-                    key,
-                    as: key.name,
-                    [layer],
-                    isDefault: layer.source == .builtIn
-                )
+                return DescribedKey(key, [layer])
             }
         case .group(let id):
             let lookup = ConfigurationLookup(
@@ -176,31 +155,29 @@ struct DescribeConfigsHandler: RequestHandler {
                 in: image,
                 staticBroker: settings.brokerConfigs
             )
-            return GroupConfigurationKey.all.map(\.definition).map { key in
-                let layers = lookup.layers(of: key)
-                let isDefault = layers[0].source != .group
-                return Self.described(key, as: key.name, layers, isDefault: isDefault)
+            return GroupConfigurationKey.all.map(\.definition).map {
+                DescribedKey($0, lookup.layers(of: $0))
             }
         }
     }
 
-    private static func logger(_ name: String) -> Described {
-        Described(
-            name: name,
-            value: BrokerLoggers.level(of: name),
-            source: .logger,
-            synonyms: [],
-            type: .string,
-            isReadOnly: false,
-            documentation: "The lowest level that this logger writes, until the node restarts.",
-            isDefault: false
+    private static func logger(_ name: String) -> DescribedKey {
+        let documentation = "The lowest level that this logger writes, until the node restarts."
+        var key = DescribedKey(
+            name,
+            BrokerLoggers.level(of: name),
+            from: .logger,
+            .string,
+            documentation
         )
+        key.synonyms = []
+        return key
     }
 
     private func topicKeys(
         _ name: String,
         _ image: MetadataImage
-    ) throws(MetadataError) -> [Described] {
+    ) throws(MetadataError) -> [DescribedKey] {
         try MetadataController.checkName(name)
         guard let topic = image.topic(name) else {
             throw .init(.unknownTopicOrPartition, "topic '\(name)' does not exist")
@@ -211,89 +188,60 @@ struct DescribeConfigsHandler: RequestHandler {
             in: image,
             staticBroker: settings.brokerConfigs
         )
-        return TopicConfigurationKey.listed(for: topic.configs).map { key in
-            let layers = lookup.layers(of: key)
-            return Self.described(key, as: key.name, layers, isDefault: layers[0].source != .topic)
+        return TopicConfigurationKey.listed(for: topic.configs).map {
+            DescribedKey($0, lookup.layers(of: $0))
         }
     }
 
     /// The keys of a broker that can change while it runs.
     private static func brokerKeys(
         _ lookup: ConfigurationLookup,
-        over settings: [Described] = []
-    ) -> [Described] {
-        let defaults = BrokerConfigurationKeys.topicDefaults.map { key -> Described in
+        over settings: [DescribedKey] = []
+    ) -> [DescribedKey] {
+        let defaults = BrokerConfigurationKeys.topicDefaults.map { key -> DescribedKey in
             let layers = lookup.layers(of: key)
-            return described(
-                key,
-                as: layers[0].name,
-                layers,
-                isDefault: layers[0].source == .builtIn
-            )
+            return DescribedKey(key, as: layers[0].name, layers)
         }
-        let dynamic = BrokerConfigurationKeys.ofNode.compactMap { key -> Described? in
+        let dynamic = BrokerConfigurationKeys.ofNode.compactMap { key -> DescribedKey? in
             let layers = lookup.layers(of: key).filter {
                 $0.source == .dynamicBroker || $0.source == .dynamicDefaultBroker
             }
             guard !layers.isEmpty else { return nil }
             let overridden = settings.first { $0.name == key.name }?.synonyms ?? []
-            return described(key, as: key.name, layers + overridden, isDefault: false)
+            return DescribedKey(key, layers + overridden)
         }
         return defaults + dynamic
     }
 
-    /// What a topic gets that names neither number.
-    private var creationDefaults: [Described] {
+    /// The defaults for a new topic.
+    private var creationDefaults: [DescribedKey] {
         [
-            Self.described(
-                "num.partitions",
-                "\(settings.defaultPartitions)",
-                .int,
-                in: settings
-            ),
-            Self.described(
-                "default.replication.factor",
-                "\(settings.defaultReplicationFactor)",
-                .int,
-                in: settings
-            ),
+            resolved("num.partitions", "\(settings.defaultPartitions)", .int),
+            resolved("default.replication.factor", "\(settings.defaultReplicationFactor)", .int),
         ]
     }
 
-    private var ownSettings: [Described] {
+    private var ownSettings: [DescribedKey] {
         // The port may have been chosen when the listener was bound.
         let advertised = listeners.map { "\($0.name)://\($0.advertisedAddress)" }.joined(
             separator: ","
         )
-        return [Self.described("advertised.listeners", advertised, .list, in: settings)]
-            + dynamicStores + settings.reported.map { Self.described($0) }
+        return [resolved("advertised.listeners", advertised, .list)]
+            + dynamicStores + settings.reported.map { DescribedKey($0) }
     }
 
-    private var dynamicStores: [Described] {
+    private var dynamicStores: [DescribedKey] {
         (settings.stores?.described ?? [:]).sorted { $0.key.name < $1.key.name }.map { key, value in
-            Described(
-                name: key.name,
-                value: value,
-                source: .dynamicBroker,
-                synonyms: value.map { [.init(name: key.name, value: $0, source: .dynamicBroker)] }
-                    ?? [],
-                type: key.key.isHidden ? .password : .string,
-                isReadOnly: false,
-                documentation: "Part of a listener's key or trust store, kept on this broker.",
-                isDefault: false
-            )
+            let documentation = "Part of a listener's key or trust store, kept on this broker."
+            let type: ConfigType = key.key.isHidden ? .password : .string
+            return DescribedKey(key.name, value, from: .dynamicBroker, type, documentation)
         }
     }
 
     /// A setting whose value the node has resolved.
-    private static func described(
-        _ name: String,
-        _ value: String,
-        _ type: ConfigType,
-        in settings: BrokerSettings
-    ) -> Described {
+    private func resolved(_ name: String, _ value: String, _ type: ConfigType) -> DescribedKey {
         let reported = settings.reported.first { $0.name == name }
-        return described(
+        return DescribedKey(
             ReportedSetting(
                 name: name,
                 value: value,
@@ -302,76 +250,5 @@ struct DescribeConfigsHandler: RequestHandler {
                 documentation: reported?.documentation ?? ""
             )
         )
-    }
-
-    private static func described(_ setting: ReportedSetting) -> Described {
-        let source: ConfigurationSource = setting.isGiven ? .staticBroker : .builtIn
-        let layer = setting.value.map {
-            ConfigurationLookup.Layer(name: setting.name, value: $0, source: source)
-        }
-        return Described(
-            name: setting.name,
-            value: setting.value,
-            source: source,
-            synonyms: layer.map { [$0] } ?? [],
-            type: setting.type,
-            isReadOnly: DynamicSetting(rawValue: setting.name) == nil,
-            documentation: setting.documentation,
-            isDefault: !setting.isGiven
-        )
-    }
-
-    private static func described(
-        _ key: TopicConfigurationKey,
-        as name: String,
-        _ layers: [ConfigurationLookup.Layer],
-        isDefault: Bool
-    ) -> Described {
-        Described(
-            name: name,
-            value: layers[0].value,
-            source: layers[0].source,
-            // Kafka lists a default as a synonym only under a broker-wide name.
-            synonyms: key.brokerKey == nil ? layers.filter { $0.source != .builtIn } : layers,
-            type: ConfigType(key.type),
-            isReadOnly: false,
-            documentation: key.documentation,
-            isDefault: isDefault
-        )
-    }
-
-    private static func entry(_ key: Described, _ request: DescribeConfigsRequest) -> Entry {
-        var entry = Entry()
-        entry.name = key.name
-        entry.value = key.value
-        entry.isDefault = key.isDefault
-        entry.configSource = key.source.rawValue
-        entry.configType = key.type.rawValue
-        entry.readOnly = key.isReadOnly
-        entry.isSensitive = key.type == .password
-        entry.documentation = request.includeDocumentation ? key.documentation : nil
-        guard request.includeSynonyms else { return entry }
-        entry.synonyms = key.synonyms.map { layer in
-            var synonym = DescribeConfigsResponse.DescribeConfigsSynonym()
-            synonym.name = layer.name
-            synonym.value = layer.value
-            synonym.source = layer.source.rawValue
-            return synonym
-        }
-        return entry
-    }
-}
-
-extension ConfigType {
-    fileprivate init(_ type: ConfigurationValueType) {
-        self =
-            switch type {
-            case .boolean: .boolean
-            case .choice, .addressLimits, .text: .string
-            case .int: .int
-            case .long: .long
-            case .ratio: .double
-            case .list, .textList, .replicaList: .list
-            }
     }
 }

@@ -20,12 +20,12 @@ struct ListConfigResourcesHandler: RequestHandler {
         var response = ListConfigResourcesResponse()
         let asked: Set<Int8> =
             context.apiVersion > 0
-            ? Set(request.resourceTypes) : [ConfigResource.Kind.clientMetrics.rawValue]
-        guard asked.allSatisfy({ ConfigResource.Kind(rawValue: $0) != nil }) else {
+            ? Set(request.resourceTypes) : [ConfigResourceType.clientMetrics.rawValue]
+        guard asked.allSatisfy({ ConfigResourceType(rawValue: $0) != nil }) else {
             response.errorCode = ErrorCode.unsupportedVersion.rawValue
             return response
         }
-        for kind in ConfigResource.Kind.allCases
+        for kind in ConfigResourceType.allCases
         where asked.isEmpty || asked.contains(kind.rawValue) {
             response.configResources += names(of: kind).map { name in
                 var resource = ListConfigResourcesResponse.ConfigResource()
@@ -37,7 +37,7 @@ struct ListConfigResourcesHandler: RequestHandler {
         return response
     }
 
-    private func names(of kind: ConfigResource.Kind) -> [String] {
+    private func names(of kind: ConfigResourceType) -> [String] {
         switch kind {
         case .topic: cache.image.sortedTopics.map(\.name)
         case .broker, .brokerLogger: cache.brokersForClients(isolation).map { String($0.id) }

@@ -78,7 +78,7 @@ struct QueueChecks: Sendable {
     func warnings(about resource: ConfigResource.Name, for access: Access) async -> [String] {
         var found: [QueueWarning] = []
         var isComplete = true
-        switch ConfigResource.Kind(rawValue: resource.type) {
+        switch ConfigResourceType(rawValue: resource.type) {
         case .group?:
             let topics = await directory.topics(ofShareGroup: resource.name)
             found = inspector.warnings(of: resource.name, topics: topics ?? [])
