@@ -242,7 +242,7 @@ import WriteAheadLog
                 )
             }
         }
-        #expect((leader.replica()?.refusedMessages ?? 0) >= 3)
+        #expect((leader.replica()?.messenger.refusedMessages ?? 0) >= 3)
         #expect(leader.replica()?.info.lastIndex == before?.lastIndex)
         #expect(leader.replica()?.info.term == before?.term && leader.replica()?.hasFailed == false)
     }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import RaftRuntime
 
-/// Idle groups cost nothing, and nobody stays silent who must not: the table in `ReplicaTime`, row
+/// Idle groups cost nothing, and no replica stays quiescent wrongly: the table in `ReplicaTicker`, row
 /// by row.
 @Suite(.timeLimit(.minutes(10))) struct QuiescenceTests {
     private static let groups: ClosedRange<UInt64> = 1...8

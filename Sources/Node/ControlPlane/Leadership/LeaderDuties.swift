@@ -165,7 +165,7 @@ actor LeaderDuties: LoopActor {
                 && known.watch.hasSeenAll(through: replica.lastIndex)
             {
                 // One that is ticked yet could wake unnoticed.
-                if replica.isActive { mayRest = false }
+                if replica.scheduling.isActive { mayRest = false }
                 continue
             }
             mayRest = false

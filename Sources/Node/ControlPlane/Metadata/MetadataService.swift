@@ -212,7 +212,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     func startOver(with image: MetadataImage) {
         partition = replicatedLog.partition
         // Whoever is told of a topic may ask another node for it next.
-        partition?.replica.broadcastsCommitsImmediately = true
+        partition?.replica.messenger.sendsCommitsAtOnce = true
         if pipeline.isLeading { leadershipChanged(nil) }
         notifyApplied()
         let before = pipeline.committed

@@ -62,7 +62,7 @@ struct SurvivingReplica: Sendable, Equatable {
         return .elect(
             groupID: partition.groupID,
             node: node,
-            epoch: Int32(clamping: UInt64(known) + PartitionReplica.forcedTermMargin),
+            epoch: Int32(clamping: UInt64(known) + ForcedLeadership.termMargin),
             revision: partition.assignment.revision,
             isUnclean: isUnclean
         )
@@ -76,11 +76,11 @@ extension SurvivingReplica {
         guard !partition.hasFailed else { return }
         let (replica, info) = (partition.replica, partition.replica.info)
         isDamaged = !partition.log.damage.isEmpty
-        state = replica.hasEveryCommittedEntry && !isDamaged ? .complete : .mayLackRecords
+        state = ForcedLeadership.isLossless(on: replica) && !isDamaged ? .complete : .mayLackRecords
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .incompleteSurvivorPromoted { state = .complete }
         #endif
-        if !replica.canForceLeadership { state = .cannotLead }
+        if !ForcedLeadership.isPossible(on: replica) { state = .cannotLead }
         votesFor =
             replica.storage.abstention.map {
                 $0.mayLackSyncedEntries ? $0.votesFor?.node ?? Self.nobody : Self.longestLog

@@ -128,7 +128,8 @@ private struct ReplicaSteps: Sendable {
         }
         if election.survivor == nodeID,
             replica.state == .complete || election.stage == .pendingUnclean,
-            partition.replica.forceLeadership(
+            ForcedLeadership.begin(
+                on: partition.replica,
                 in: Term(UInt64(clamping: election.epoch)),
                 // Without a mark it may still lack what the other replicas had cached.
                 announcesLoss: election.stage == .pendingUnclean

@@ -67,7 +67,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         } else if case .due(let time) = entries[group]?.nextRepair {
             entries[group]?.nextRepair = .due(at: min(time, now + Self.newDamageDelay))
         }
-        partition.replica.avoidsLeadership = !partition.log.damage.isEmpty
+        partition.replica.ticker.avoidsLeadership = !partition.log.damage.isEmpty
         if timer == nil { schedule(after: 0) }
     }
 
@@ -81,7 +81,7 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         var next: (group: UInt64, due: Int64)?
         for (group, entry) in entries.sorted(by: { $0.key < $1.key }) {
             let (partition, isDamaged) = (entry.partition, !entry.partition.log.damage.isEmpty)
-            partition.replica.avoidsLeadership = isDamaged
+            partition.replica.ticker.avoidsLeadership = isDamaged
             let needsRepair =
                 isDamaged || partition.log.segments.contains(where: \.files.isIndexDamaged)
             guard !partition.isRemoved, needsRepair || repairing == group else {

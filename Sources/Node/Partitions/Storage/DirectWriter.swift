@@ -70,13 +70,13 @@ final class DirectWriter: @unchecked Sendable {
         let store = PartitionEntryStore(partition, writer: self, limits: policy.limits)
         stores[partition.groupID] = store
         // Without syncs, a reference could outlast the record that replaces it.
-        if environment.wal.syncs { partition.replica.entryStore = store }
+        if environment.wal.syncs { partition.replica.writer.entryStore = store }
         noteHold(of: store)
     }
 
     func forget(_ partition: Partition) {
         guard let store = stores.removeValue(forKey: partition.groupID) else { return }
-        partition.replica.entryStore = nil
+        partition.replica.writer.entryStore = nil
         if case .queued = store.state { cancelQueued { $0 === store } }
     }
 

@@ -20,24 +20,24 @@ struct Elections {
 
     /// Takes a place if one is free, else one in the queue.
     mutating func enter(_ replica: PartitionReplica, until tick: UInt64) -> Bool {
-        switch replica.election {
+        switch replica.scheduling.election {
         case .running: return true
         case .queued: return false
         case .outside: break
         }
         guard running.count < limit, taken == queue.count else {
-            replica.election = .queued
+            replica.scheduling.election = .queued
             queue.append(replica)
             return false
         }
-        replica.election = .running(until: tick)
+        replica.scheduling.election = .running(until: tick)
         running.append(replica)
         return true
     }
 
     mutating func leave(_ replica: PartitionReplica) {
-        let place = replica.election
-        replica.election = .outside
+        let place = replica.scheduling.election
+        replica.scheduling.election = .outside
         // Those in the queue are passed over when their turn comes.
         guard case .running = place, let at = running.firstIndex(where: { $0 === replica }) else {
             return
@@ -55,8 +55,8 @@ struct Elections {
                 queue.removeAll(keepingCapacity: true)
                 taken = 0
             }
-            guard replica.election == .queued else { continue }
-            replica.election = .running(until: tick)
+            guard replica.scheduling.election == .queued else { continue }
+            replica.scheduling.election = .running(until: tick)
             running.append(replica)
             return replica
         }
@@ -66,7 +66,9 @@ struct Elections {
     /// Ends what has taken too long; who still has no leader asks for a place again.
     mutating func expire(_ now: UInt64) {
         for replica in running {
-            if case .running(let until) = replica.election, until <= now { leave(replica) }
+            if case .running(let until) = replica.scheduling.election, until <= now {
+                leave(replica)
+            }
         }
     }
 }

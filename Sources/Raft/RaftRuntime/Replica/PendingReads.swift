@@ -1,9 +1,9 @@
-package import Raft
+import Raft
 
-/// Linearizable reads of one replica on their way: first to be confirmed, then to be applied.
+/// The linearizable reads of one replica: each waits for its read index, and then until that is applied.
 struct PendingReads {
     struct Read {
-        /// What the core was last asked with.
+        /// Identifies the latest request to the core.
         var context: UInt64
         var index: LogIndex?
         let deadline: UInt64
@@ -16,43 +16,60 @@ struct PendingReads {
 
     var isEmpty: Bool { reads.isEmpty }
 
-    mutating func nextContext() -> UInt64 {
-        lastContext += 1
-        return lastContext
-    }
-
-    mutating func wait(
-        _ context: UInt64,
-        until deadline: UInt64,
-        nextTry: UInt64,
+    /// Requests a read index from the core; `resume` is kept only if that does not throw.
+    mutating func begin(
+        on node: inout RaftNode,
+        timedBy manager: RaftReplicaManager,
         _ resume: @escaping (Result<LogIndex, RaftError>) -> Void
-    ) {
+    ) throws(RaftError) {
+        lastContext += 1
+        try requestIndex(from: &node, timedBy: manager)
         reads.append(
             Read(
-                context: context,
+                context: lastContext,
                 index: nil,
-                deadline: deadline,
-                nextTry: nextTry,
+                deadline: manager.ticks + manager.config.readTimeoutTicks,
+                nextTry: manager.ticks + UInt64(manager.config.electionTicks),
                 resume: resume
             )
         )
     }
 
+    /// Repeats the requests that have had no response for an election timeout.
+    mutating func retryUnconfirmed(on node: inout RaftNode, timedBy manager: RaftReplicaManager) {
+        let now = manager.ticks
+        guard reads.contains(where: { $0.index == nil && $0.nextTry <= now }) else { return }
+        lastContext += 1
+        for slot in reads.indices where reads[slot].index == nil && reads[slot].nextTry <= now {
+            reads[slot].context = lastContext
+            reads[slot].nextTry = now + UInt64(manager.config.electionTicks)
+        }
+        // Without a leader the request fails, and the next retry repeats it.
+        try? requestIndex(from: &node, timedBy: manager)
+    }
+
+    private func requestIndex(
+        from node: inout RaftNode,
+        timedBy manager: RaftReplicaManager
+    ) throws(RaftError) {
+        if manager.config.usesLeases && manager.isLate { node.onClockStall() }
+        do { try node.readIndex(context: lastContext) } catch { throw RaftError(error) }
+    }
+
     mutating func confirmed(_ states: [ReadState]) {
         for state in states {
-            for place in reads.indices
-            where reads[place].index == nil && reads[place].context == state.context {
-                reads[place].index = state.index
+            for slot in reads.indices
+            where reads[slot].index == nil && reads[slot].context == state.context {
+                reads[slot].index = state.index
             }
         }
     }
 
-    /// Takes out what may be read now.
+    /// Removes the reads whose index is applied.
     mutating func takeServed(applied: LogIndex) -> [Read] {
         take { ($0.index ?? .max) <= applied }
     }
 
-    /// Takes out those whose time is up.
     mutating func takeExpired(_ now: UInt64) -> [Read] { take { $0.deadline <= now } }
 
     mutating func takeAll() -> [Read] { take { _ in true } }
@@ -62,77 +79,5 @@ struct PendingReads {
         let taken = reads.filter(isTaken)
         reads.removeAll(where: isTaken)
         return taken
-    }
-
-    /// The context to ask the core again with, for those that were not answered in time.
-    mutating func retry(_ now: UInt64, after ticks: Int) -> UInt64? {
-        guard reads.contains(where: { $0.index == nil && $0.nextTry <= now }) else { return nil }
-        let context = nextContext()
-        for place in reads.indices
-        where reads[place].index == nil && reads[place].nextTry <= now {
-            reads[place].context = context
-            reads[place].nextTry = now + UInt64(ticks)
-        }
-        return context
-    }
-}
-
-extension PartitionReplica {
-    /// Waits until everything that was committed when this was called is applied here; returns how
-    /// far that is.
-    ///
-    /// Works on any replica: a follower asks its leader.
-    package func readIndex() async throws(RaftError) -> LogIndex {
-        let result: Result<LogIndex, RaftError> = await withUnsafeContinuation { continuation in
-            readIndex { continuation.resume(returning: $0) }
-        }
-        return try result.get()
-    }
-
-    /// Like ``readIndex()``, for callers that do not wait themselves; called on the loop.
-    package func readIndex(_ completion: @escaping (Result<LogIndex, RaftError>) -> Void) {
-        let context = reads.nextContext()
-        do {
-            try checkUsable()
-            try ask(context)
-        } catch {
-            completion(.failure(error))
-            return
-        }
-        let now = manager.ticks
-        reads.wait(
-            context,
-            until: now + manager.config.readTimeoutTicks,
-            nextTry: now + UInt64(manager.config.electionTicks),
-            completion
-        )
-        idleTicks = 0
-        markDirty()
-    }
-
-    func serveReads() {
-        let applied = node.applied
-        for read in reads.takeServed(applied: applied) { read.resume(.success(applied)) }
-    }
-
-    func failReads(with error: RaftError) {
-        for read in reads.takeAll() { read.resume(.failure(error)) }
-    }
-
-    /// Gives up what waited too long, and asks again what may have been lost on the way.
-    func tickReads(_ now: UInt64) {
-        for read in reads.takeExpired(now) { read.resume(.failure(.timedOut)) }
-        guard let context = reads.retry(now, after: manager.config.electionTicks) else { return }
-        // Without a leader there is nobody to ask; the next try comes.
-        try? ask(context)
-    }
-
-    func ask(_ context: UInt64) throws(RaftError) {
-        if manager.config.usesLeases && manager.isLate { node.onClockStall() }
-        do {
-            try node.readIndex(context: context)
-        } catch {
-            throw RaftError(error)
-        }
     }
 }

@@ -25,8 +25,8 @@ extension RaftReplicaManager {
 
     /// Looks at the replica again once there is room.
     func waitForFreeSpace(_ replica: PartitionReplica) {
-        guard !replica.waitsForFreeSpace else { return }
-        replica.waitsForFreeSpace = true
+        guard !replica.scheduling.waitsForFreeSpace else { return }
+        replica.scheduling.waitsForFreeSpace = true
         waitingForFreeSpace.append(replica)
         if waitingForFreeSpace.count == 1 { checkFreeSpace(after: Self.freeSpaceCheckInterval) }
     }
@@ -40,7 +40,7 @@ extension RaftReplicaManager {
             var (count, bytes) = (0, 0)
             while count < waitingForFreeSpace.count, bytes < Self.releasedBytes {
                 let replica = waitingForFreeSpace[count]
-                replica.waitsForFreeSpace = false
+                replica.scheduling.waitsForFreeSpace = false
                 bytes += replica.walStorage?.staged.payloadBytes ?? 0
                 replica.markDirty()
                 count += 1

@@ -154,7 +154,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         removed[group] = nil
         if let walStorage = replica.walStorage { reclaimBacklog.add(walStorage) }
         resignations.end(group)
-        if replica.needsTicks { keepActive(replica) }
+        if replica.ticker.isNeeded(by: replica) { keepActive(replica) }
         if storage.hasPending { replica.markDirty() }
         let asked = earlyVotes.take(group, now: loop.clock.monotonicNanoseconds)
         if !asked.isEmpty {
@@ -187,7 +187,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     func remove(_ replica: PartitionReplica) {
         replicas[replica.group] = nil
-        if replica.election != .outside { electionEnded(replica) }
+        if replica.scheduling.election != .outside { electionEnded(replica) }
         sending.drop(group: replica.group)
         reclaimBacklog.scheduleAdvance()
     }
@@ -207,14 +207,14 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 onUnknownGroup?(message.group, message.message)
                 continue
             }
-            replica.step(message.message, under: pressure)
+            replica.messenger.receive(message.message, for: replica, under: pressure)
         }
     }
 
     package func receive(_ chunk: SnapshotChunk, from peer: ReplicaID) {
         precondition(loop.isCurrent, "a snapshot taken outside the loop")
         guard let replica = replicas[chunk.group] else { return }
-        replica.receiving.received(chunk, from: peer, for: replica)
+        replica.installer.receiver.received(chunk, from: peer, for: replica)
     }
 
     package func receive(_ response: SnapshotResponse, from peer: ReplicaID) {
@@ -246,7 +246,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private func broadcastCommits() {
         let all = holders
         holders = []
-        for replica in all { replica.broadcastCommits() }
+        for replica in all { replica.messenger.sendHeldCommits(of: replica) }
     }
 
     // MARK: The turn
@@ -264,7 +264,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         repeat {
             swap(&dirty.replicas, &processing)
             for replica in processing {
-                replica.isDirty = false
+                replica.scheduling.isDirty = false
                 next.batch.process(replica)
                 guard next.batch.payloadBytes >= Self.maxBatchBytes else { continue }
                 submit(next)
@@ -302,8 +302,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
     // MARK: Time
 
     func keepActive(_ replica: PartitionReplica) {
-        guard !replica.isActive else { return }
-        replica.isActive = true
+        guard !replica.scheduling.isActive else { return }
+        replica.scheduling.isActive = true
         active.append(replica)
         keepTime()
         onActive?()
@@ -335,8 +335,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
         while place < active.count {
             let replica = active[place]
             replica.tick()
-            if replica.mayRest() {
-                replica.isActive = false
+            if replica.ticker.mayStop(for: replica) {
+                replica.scheduling.isActive = false
                 active.swapAt(place, active.count - 1)
                 active.removeLast()
             } else {
@@ -345,7 +345,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         }
         elections.expire(ticks)
         sending.tick(self)
-        receivingSnapshots.removeAll { !$0.receiving.tick($0) }
+        receivingSnapshots.removeAll { !$0.installer.receiver.tick($0) }
         for (group, message) in resignations.due(ticks, every: UInt64(config.electionTicks)) {
             post(message, of: group)
         }
@@ -381,7 +381,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     private func beginElections() {
         let until = ticks + 2 * UInt64(config.electionTicks)
-        while let replica = elections.next(until: until) { replica.electionMayBegin() }
+        while let replica = elections.next(until: until) {
+            replica.ticker.electionMayBegin(for: replica)
+        }
     }
 
     /// A replica that leads ends, and the others must know.
@@ -412,9 +414,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
         let back = view.linked.filter { !before.isLinked($0) || returned.contains($0) } + restarted
         guard !gone.isEmpty || !unlinked.isEmpty || !back.isEmpty else { return }
         for replica in all {
-            for peer in gone { replica.leaderIsGone(peer) }
-            for peer in unlinked { replica.peerIsGone(peer) }
-            for peer in back { replica.peerIsBack(peer) }
+            for peer in gone { replica.ticker.leaderIsGone(peer, for: replica) }
+            for peer in unlinked { replica.ticker.peerIsGone(peer, for: replica) }
+            for peer in back { replica.ticker.peerIsBack(peer, for: replica) }
         }
         let now = loop.clock.monotonicNanoseconds
         for peer in view.linked where !before.isLinked(peer) { lastReturns[peer] = now }
@@ -428,7 +430,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// What was sent to a peer may be lost.
     package func peerIsUnreachable(_ peer: ReplicaID) {
         precondition(loop.isCurrent, "a peer reported outside the loop")
-        for replica in active { replica.peerIsUnreachable(peer) }
+        for replica in active where replica.node.leads(peer) {
+            replica.node.reportUnreachable(peer)
+        }
     }
 
     // MARK: After a restart
@@ -465,7 +469,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 {
                     return self.tryAgain(range, read, into: storage, for: replica, after: failure)
                 }
-                if failure == nil { replica.readFailures = 0 }
+                if failure == nil { replica.scheduling.readFailures = 0 }
                 storage.fetched(range, read)
                 if let failure, storage.awaits(failed, from: positions[read.count]) {
                     // They stay where they are: another try would find no more.
@@ -495,8 +499,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
         for replica: PartitionReplica,
         after failure: any Error
     ) {
-        replica.readFailures += 1
-        if replica.readFailures == Self.mostRetries { replica.storageFailed(failure) }
+        replica.scheduling.readFailures += 1
+        if replica.scheduling.readFailures == Self.mostRetries { replica.storageFailed(failure) }
         _ = loop.schedule(after: Self.retryNanoseconds) { [self] in
             // Until now nobody else could ask.
             storage.fetched(range, read)

@@ -57,8 +57,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
         guard transfer == nil else { return }
         if slots == nil {
-            let isVoter = replica.node.membership.isVoter(replica.id)
-            let wanted = isVoter ? manager.snapshotLimits : replica.learnerSnapshotSlots
+            let isVoter = replica.node.membership.isVoter(replica.node.id)
+            let wanted = isVoter ? manager.snapshotLimits : replica.learnerPacer.snapshotSlots
             if wanted.takeReceiving() { slots = wanted }
         }
         guard slots != nil, let sink = try? replica.stateMachine.makeSnapshotSink(metadata) else {
@@ -186,7 +186,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         transfer = nil
         arrived = (current.metadata, current.sink)
         replica.manager.metrics.snapshotsReceived.increment()
-        replica.snapshotArrived(current.message, current.metadata)
+        replica.installer.arrived(current.message, current.metadata, at: replica)
     }
 
     private func writeQueued(for replica: PartitionReplica) {

@@ -1,6 +1,6 @@
 import Bytes
 import Platform
-package import Raft
+import Raft
 
 /// The snapshots that one loop brings to followers.
 ///
@@ -64,6 +64,15 @@ final class SnapshotSenders: @unchecked Sendable {
 
         var isStarted: Bool { content != nil }
 
+        /// Whether the core still waits for the follower to get this snapshot.
+        var isWanted: Bool {
+            guard replica.node.role == .leader, replica.node.term == message.term, replica.isRunning
+            else { return false }
+            return replica.node.status.peers.first { $0.id == peer }?.isSentSnapshot ?? false
+        }
+
+        func reportProgress() { replica.node.reportSnapshotProgress(peer) }
+
         var peer: ReplicaID { message.to }
         var manager: RaftReplicaManager { replica.manager }
         var now: Int64 { manager.loop.clock.monotonicNanoseconds }
@@ -93,7 +102,8 @@ final class SnapshotSenders: @unchecked Sendable {
     private func startNext(_ manager: RaftReplicaManager) {
         for transfer in transfers where !transfer.isStarted && !transfer.isEnded {
             let isLearner = transfer.replica.node.membership.learners.contains(transfer.peer)
-            let slots = isLearner ? transfer.replica.learnerSnapshotSlots : manager.snapshotLimits
+            let slots =
+                isLearner ? transfer.replica.learnerPacer.snapshotSlots : manager.snapshotLimits
             guard slots.takeSending() else { continue }
             guard let content = Self.open(transfer.replica) else {
                 slots.giveSending()
@@ -160,9 +170,17 @@ final class SnapshotSenders: @unchecked Sendable {
         started.first { $0.replica === replica && $0.peer == peer }
     }
 
-    /// The last entry in the snapshot that is on its way to a follower.
-    fileprivate func indexSent(to peer: ReplicaID, of replica: PartitionReplica) -> LogIndex? {
-        started(to: peer, of: replica)?.content?.metadata.index
+    /// The lowest index after which a follower that is catching up needs the replica's entries.
+    ///
+    /// Followers that are down, or still wait for their snapshot to begin, do not count.
+    func catchUpStart(of replica: PartitionReplica) -> LogIndex? {
+        replica.node.status.peers.compactMap { peer -> LogIndex? in
+            if peer.isSentSnapshot {
+                return started(to: peer.id, of: replica)?.content?.metadata.index
+            }
+            let isConnected = peer.state == .replicate || peer.match >= replica.storage.base.index
+            return peer.id != replica.node.id && peer.isResponsive && isConnected ? peer.match : nil
+        }.min()
     }
 
     // MARK: Responses
@@ -180,7 +198,7 @@ final class SnapshotSenders: @unchecked Sendable {
         guard !response.isRefused else { return refused(transfer) }
         guard response.received <= byteCount else { return fail(transfer) }
         (transfer.tries, transfer.wasRefused) = (0, false)
-        transfer.replica.snapshotAdvances(peer)
+        transfer.reportProgress()
         if transfer.window == nil {
             transfer.window = SnapshotWindow(from: response.received)
         } else if transfer.window?.received != response.received {
@@ -217,7 +235,9 @@ final class SnapshotSenders: @unchecked Sendable {
     private func fail(_ transfer: Transfer) {
         CoverageMark.snapshotNotTaken.hit()
         end(transfer)
-        transfer.replica.snapshotFailed(transfer.peer)
+        guard transfer.replica.isRunning else { return }
+        transfer.replica.node.reportSnapshot(transfer.peer, success: false)
+        transfer.replica.markDirty()
     }
 
     // MARK: Content
@@ -226,7 +246,8 @@ final class SnapshotSenders: @unchecked Sendable {
         guard let content = transfer.content, let window = transfer.window, !transfer.isBusy,
             window.takesChunk(isPipelined: transfer.log?.pipelinesSnapshots ?? false)
         else { return }
-        let allowance = transfer.replica.allowance(for: transfer.peer)
+        let pacer = transfer.replica.learnerPacer
+        let allowance = pacer.allowance(for: transfer.peer, in: transfer.replica.node.membership)
         transfer.awaitsThrottle = allowance == 0
         guard !transfer.awaitsThrottle else { return }
         transfer.isBusy = true
@@ -234,7 +255,7 @@ final class SnapshotSenders: @unchecked Sendable {
         let left = Int(content.source.byteCount - window.next)
         let size = transfer.log == nil ? .max : window.growingChunkBytes
         let count = min(left, size, manager.config.snapshotChunkBytes, allowance ?? .max)
-        if allowance != nil { transfer.replica.charge(count, for: transfer.peer) }
+        if allowance != nil { pacer.charge(count, for: transfer.peer) }
         let place = manager.snapshotLimits.reserve(count, now: transfer.now)
         read(transfer, at: window.next, count: count, whenAllowed: place)
     }
@@ -305,18 +326,18 @@ final class SnapshotSenders: @unchecked Sendable {
     func tick(_ manager: RaftReplicaManager) {
         let now = manager.ticks
         for transfer in transfers where !transfer.isEnded {
-            guard transfer.replica.wantsSnapshot(transfer.peer, in: transfer.message.term) else {
+            guard transfer.isWanted else {
                 end(transfer)
                 continue
             }
             reportGrowth(of: transfer)
             if transfer.awaitsThrottle {
-                transfer.replica.snapshotAdvances(transfer.peer)
+                transfer.reportProgress()
                 sendChunk(of: transfer)
             }
             guard transfer.isStarted, !transfer.isBusy else {
                 // It waits its turn, and is not lost.
-                transfer.replica.snapshotAdvances(transfer.peer)
+                transfer.reportProgress()
                 continue
             }
             let timeout = transfer.wasRefused ? 1 : UInt64(manager.config.snapshotRetryTicks)
@@ -349,32 +370,5 @@ final class SnapshotSenders: @unchecked Sendable {
             by: bytes - transfer.reportedBytes,
             now: transfer.now
         )
-    }
-}
-
-extension PartitionReplica {
-    /// The index after which a follower that is catching up needs the entries; the lowest of several.
-    ///
-    /// Followers that are down, or still wait for their snapshot to begin, do not count.
-    package var catchUpStart: LogIndex? {
-        node.status.peers.compactMap { peer -> LogIndex? in
-            if peer.isSentSnapshot { return manager.sending.indexSent(to: peer.id, of: self) }
-            let isConnected = peer.state == .replicate || peer.match >= storage.base.index
-            return peer.id != id && peer.isResponsive && isConnected ? peer.match : nil
-        }.min()
-    }
-
-    /// Whether the core still waits for a follower to get a snapshot.
-    fileprivate func wantsSnapshot(_ peer: ReplicaID, in term: Term) -> Bool {
-        guard node.role == .leader, node.term == term, !isStopped, !hasFailed else { return false }
-        return node.status.peers.first { $0.id == peer }?.isSentSnapshot ?? false
-    }
-
-    fileprivate func snapshotAdvances(_ peer: ReplicaID) { node.reportSnapshotProgress(peer) }
-
-    fileprivate func snapshotFailed(_ peer: ReplicaID) {
-        guard !isStopped && !hasFailed else { return }
-        node.reportSnapshot(peer, success: false)
-        markDirty()
     }
 }

@@ -146,7 +146,7 @@ final class StoringFollower: @unchecked Sendable {
             storage.loadStoredEntries(try storage.storedEntries.map(store.read))
         }
         let replica = try manager.start(group: 5, storage: storage, stateMachine: state)
-        replica.entryStore = store
+        replica.writer.entryStore = store
         replica.script.onStorageFailed = { [unowned self] in failures.append($0) }
     }
 
