@@ -135,7 +135,7 @@ let package = Package(
         module("Authentication", in: .security, ["KafkaWire", "Security", "Cryptography"]),
         module("KafkaClient", in: .kafka, ["KafkaMessages", "KafkaProtocol", "Authentication"]),
         publicModule("Raft", in: .raft),
-        module("RaftScript", in: .simulation, ["Raft"]),
+        module("RaftScript", in: .simulation, ["Raft", "Platform"]),
         module("RaftSimulation", in: .simulation, ["Raft"]),
         publicModule("WriteAheadLog", in: .storage, ["Platform"]),
         publicModule("RaftRuntime", in: .raft, ["Raft", "WriteAheadLog"]),

@@ -152,33 +152,16 @@ package enum ExactJSON: Sendable {
     }
 
     /// On one line, without spaces.
-    package var text: String {
-        var out = ""
-        write(to: &out)
-        return out
-    }
+    package var text: String { writable.text }
 
-    private func write(to out: inout String) {
+    private var writable: JSONValue {
         switch self {
-        case .null: out += "null"
-        case .bool(let flag): out += flag ? "true" : "false"
-        case .number(let digits): out += digits
-        case .string(let text): out += JSONText.quoted(text)
-        case .array(let items):
-            out += "["
-            for (index, item) in items.enumerated() {
-                if index > 0 { out += "," }
-                item.write(to: &out)
-            }
-            out += "]"
-        case .object(let members):
-            out += "{"
-            for (index, member) in members.enumerated() {
-                if index > 0 { out += "," }
-                out += JSONText.quoted(member.name) + ":"
-                member.value.write(to: &out)
-            }
-            out += "}"
+        case .null: .null
+        case .bool(let flag): .bool(flag)
+        case .number(let digits): .literal(digits)
+        case .string(let text): .string(text)
+        case .array(let items): .array(items.map(\.writable))
+        case .object(let members): .object(members.map { ($0.name, $0.value.writable) })
         }
     }
 }

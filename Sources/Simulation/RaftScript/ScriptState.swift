@@ -1,3 +1,4 @@
+import Platform
 import Raft
 
 /// A message in flight, flat, as it is printed.
@@ -92,102 +93,83 @@ struct MessageState {
         logTerm = request.lastTerm.rawValue
     }
 
-    func write(to json: inout JSONWriter) {
-        json.object { json in
-            json.field("From", from)
-            json.field("To", to)
-            json.field("Term", term)
-            json.field("LogTerm", logTerm)
-            json.field("Index", index)
-            json.field("Commit", commit)
-            json.field("Vote", 0)
-            json.field("Type", type)
-            json.field("Reject", reject)
-            json.field("Hint", hint)
-            if !entries.isEmpty {
-                json.field("Ents") { $0.array(entries) { entry, json in entry.write(to: &json) } }
-            }
-            json.field("Snap", snapshot)
-        }
+    var json: JSONValue {
+        .omittingNil([
+            "From": .unsigned(from), "To": .unsigned(to), "Term": .unsigned(term),
+            "LogTerm": .unsigned(logTerm), "Index": .unsigned(index), "Commit": .unsigned(commit),
+            "Vote": .unsigned(0), "Type": .string(type), "Reject": .bool(reject),
+            "Hint": .unsigned(hint), "Ents": entries.isEmpty ? nil : .list(entries.map(\.json)),
+            "Snap": .unsigned(snapshot),
+        ])
+    }
+}
+
+extension JSONValue {
+    fileprivate static func unsigned(_ number: UInt64) -> Self { .literal("\(number)") }
+
+    /// An array, or null without elements.
+    fileprivate static func list(_ items: [Self]) -> Self { items.isEmpty ? .null : .array(items) }
+
+    fileprivate static func omittingNil(_ members: KeyValuePairs<String, Self?>) -> Self {
+        .object(members.compactMap { name, value in value.map { (name, $0) } })
+    }
+
+    /// A script's own text, in which a carriage return is written as `\u000d`.
+    fileprivate static func script(_ text: String) -> Self {
+        let parts = text.unicodeScalars.split(separator: "\r", omittingEmptySubsequences: false)
+            .map { String(JSONText.quoted(String($0)).unicodeScalars.dropFirst().dropLast()) }
+        return .literal("\"" + parts.joined(separator: "\\u000d") + "\"")
     }
 }
 
 extension ScriptCluster {
     /// The whole state as one line of JSON.
     package func state(after directive: Directive, file: String) -> String {
-        var json = JSONWriter()
-        json.object { json in
-            json.field("File", file)
-            json.field("Pos", "testdata/\(file):\(directive.line)")
-            json.field("Cmd", directive.command)
-            json.field("Args") {
-                $0.array(directive.arguments) { argument, json in json.value(argument.text) }
-            }
-            json.field("Input", directive.input)
-            json.field("Nodes") {
-                $0.array(replicas) { replica, json in replica.write(to: &json) }
-            }
-            json.field("Net") {
-                $0.array(network) { message, json in MessageState(message).write(to: &json) }
-            }
-        }
-        return json.text
+        JSONValue.object([
+            "File": .script(file), "Pos": .script("testdata/\(file):\(directive.line)"),
+            "Cmd": .script(directive.command),
+            "Args": .list(directive.arguments.map { .script($0.text) }),
+            "Input": .script(directive.input), "Nodes": .list(replicas.map(\.json)),
+            "Net": .list(network.map { MessageState($0).json }),
+        ]).text
     }
 }
 
 extension ScriptReplica {
-    func write(to json: inout JSONWriter) {
+    var json: JSONValue {
         let status = node.status
-        json.object { json in
-            json.field("ID", status.id.rawValue)
-            json.field("Role", status.role.name)
-            json.field("Term", status.term.rawValue)
-            json.field("Vote", status.vote?.rawValue ?? 0)
-            json.field("Lead", status.leader?.rawValue ?? 0)
-            json.field("Commit", status.commit.rawValue)
-            json.field("Applied", status.applied.rawValue)
-            json.field("First", log.firstIndex.rawValue)
-            json.field("Last", log.lastIndex.rawValue)
-            json.field("Stable") {
-                $0.array(log.entries) { entry, json in entry.write(to: &json) }
-            }
-            json.field("Voters", status.membership.voters.parenthesized)
-            json.field("VotersOut", status.membership.outgoingVoters.parenthesized)
-            let learners = status.membership.learners.map { "\($0):{}" }
-            json.field("Learners", "map[\(learners.joined(separator: " "))]")
-            if status.role == .leader {
-                json.field("Progress") { json in
-                    json.object { json in
-                        for peer in status.peers {
-                            json.field("\(peer.id)") { peer.write(to: &$0) }
-                        }
-                    }
-                }
-            }
-            json.field("HasReady", node.hasReady)
-        }
+        let learners = status.membership.learners.map { "\($0):{}" }
+        let progress = JSONValue.object(status.peers.map { ("\($0.id)", $0.json) })
+        return .omittingNil([
+            "ID": .unsigned(status.id.rawValue), "Role": .string(status.role.name),
+            "Term": .unsigned(status.term.rawValue), "Vote": .unsigned(status.vote?.rawValue ?? 0),
+            "Lead": .unsigned(status.leader?.rawValue ?? 0),
+            "Commit": .unsigned(status.commit.rawValue),
+            "Applied": .unsigned(status.applied.rawValue),
+            "First": .unsigned(log.firstIndex.rawValue), "Last": .unsigned(log.lastIndex.rawValue),
+            "Stable": .list(log.entries.map(\.json)),
+            "Voters": .string(status.membership.voters.parenthesized),
+            "VotersOut": .string(status.membership.outgoingVoters.parenthesized),
+            "Learners": .string("map[\(learners.joined(separator: " "))]"),
+            "Progress": status.role == .leader ? progress : nil, "HasReady": .bool(node.hasReady),
+        ])
     }
 }
 
 extension PeerStatus {
-    func write(to json: inout JSONWriter) {
-        json.object { json in
-            json.field("Match", match.rawValue)
-            json.field("Next", next.rawValue)
+    var json: JSONValue {
+        let (name, snapshot): (String, UInt64) =
             switch state {
-            case .probe: json.field("State", "StateProbe")
-            case .replicate: json.field("State", "StateReplicate")
-            case .snapshot: json.field("State", "StateSnapshot")
+            case .probe: ("StateProbe", 0)
+            case .replicate: ("StateReplicate", 0)
+            case .snapshot(let index): ("StateSnapshot", index.rawValue)
             }
-            json.field("Inflight", UInt64(inflightMessages))
-            json.field("Paused", isPaused)
-            json.field("Active", isRecentlyActive)
-            if case .snapshot(let index) = state {
-                json.field("Snap", index.rawValue)
-            } else {
-                json.field("Snap", 0)
-            }
-        }
+        return .object([
+            "Match": .unsigned(match.rawValue), "Next": .unsigned(next.rawValue),
+            "State": .string(name), "Inflight": .integer(inflightMessages),
+            "Paused": .bool(isPaused), "Active": .bool(isRecentlyActive),
+            "Snap": .unsigned(snapshot),
+        ])
     }
 }
 
@@ -207,14 +189,12 @@ extension [ReplicaID] {
 }
 
 extension RaftEntry {
-    func write(to json: inout JSONWriter) {
-        json.object { json in
-            json.field("i", index.rawValue)
-            json.field("t", term.rawValue)
-            json.field("k", kindName)
-            let data = kind == .configuration ? changeBytes : payload.bytes
-            if !data.isEmpty { json.field("d", data.hexadecimal) }
-        }
+    var json: JSONValue {
+        let data = kind == .configuration ? changeBytes : payload.bytes
+        return .omittingNil([
+            "i": .unsigned(index.rawValue), "t": .unsigned(term.rawValue), "k": .string(kindName),
+            "d": data.isEmpty ? nil : .string(data.hexadecimal),
+        ])
     }
 
     private var change: ConfigurationChange? { try? ConfigurationChange(decoding: payload) }

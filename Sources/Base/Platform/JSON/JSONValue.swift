@@ -5,6 +5,8 @@ package enum JSONValue: Sendable {
     case integer(Int64)
     /// Written with three decimals, or as `null` if it is not finite.
     case number(Double)
+    /// JSON text that is written unchanged, such as a number that the other cases would round.
+    case literal(String)
     case string(String)
     case array([JSONValue])
     case object([(name: String, value: JSONValue)])
@@ -17,7 +19,7 @@ package enum JSONValue: Sendable {
         .integer(Int64(clamping: number))
     }
 
-    /// `null` for what there is not.
+    /// `null` for `nil`.
     package static func optional(_ number: (some BinaryInteger)?) -> JSONValue {
         number.map { .integer($0) } ?? .null
     }
@@ -63,6 +65,7 @@ package enum JSONValue: Sendable {
         case .bool(let flag): out += flag ? "true" : "false"
         case .integer(let number): out += "\(number)"
         case .number(let number): out += number.isFinite ? Decimals.text(number, 3) : "null"
+        case .literal(let text): out += text
         case .string(let text): out += JSONText.quoted(text)
         case .array(let values):
             out += "["
