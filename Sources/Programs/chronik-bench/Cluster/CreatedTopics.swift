@@ -39,15 +39,14 @@ struct CreatedTopics: Sendable {
         through connection: BrokerConnection
     ) async throws(ClientError) {
         let version = try connection.version(of: CreateTopicsRequest.self)
-        var wanted = CreateTopicsRequest.CreatableTopic()
-        wanted.name = name
-        wanted.numPartitions = settings.partitions
         // Before version 4 there was no "the broker's default".
         let replicas = settings.replicationFactor
-        wanted.replicationFactor = replicas < 0 && version < 4 ? 1 : replicas
-        var request = CreateTopicsRequest()
-        request.topics = [wanted]
-        request.timeoutMs = 30_000
+        let request = CreateTopicsRequest(
+            [name],
+            partitions: settings.partitions,
+            replicas: replicas < 0 && version < 4 ? 1 : replicas,
+            timeoutMs: 30_000
+        )
         guard let result = try await connection.call(request, version: version).topics.first else {
             throw .malformedResponse("CreateTopics without the topic asked for")
         }

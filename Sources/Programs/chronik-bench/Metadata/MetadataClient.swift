@@ -12,8 +12,6 @@ final class MetadataClient {
         case alterConfigs
     }
 
-    private static let topicResource: Int8 = 2
-
     private let cluster: ClusterClient
     /// `nil` after a retriable failure: the controller may be another broker by now.
     private var connection: BrokerConnection?
@@ -85,15 +83,8 @@ final class MetadataClient {
         _ number: Int,
         through connection: BrokerConnection
     ) async throws(ClientError) {
-        var change = IncrementalAlterConfigsRequest.AlterableConfig()
-        change.name = "retention.ms"
-        change.value = "\(86_400_000 + number)"
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        resource.resourceType = Self.topicResource
-        resource.resourceName = "\(prefix)-0"
-        resource.configs = [change]
-        var request = IncrementalAlterConfigsRequest()
-        request.resources = [resource]
+        let change: ConfigChange = ("retention.ms", "\(86_400_000 + number)")
+        let request = IncrementalAlterConfigsRequest(.topic, "\(prefix)-0", [change])
         let response = try await connection.call(request)
         guard let outcome = response.responses.first else {
             throw .malformedResponse("IncrementalAlterConfigs without the topic asked for")

@@ -119,15 +119,7 @@ struct ShareRun {
         _ configs: [(key: String, value: String?)],
         in cluster: ClusterClient
     ) async throws(ClientError) {
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName) = (32, group)
-        resource.configs = configs.map { key, value in
-            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
-            (entry.name, entry.value, entry.configOperation) = (key, value, value == nil ? 1 : 0)
-            return entry
-        }
-        var request = IncrementalAlterConfigsRequest()
-        request.resources = [resource]
+        let request = IncrementalAlterConfigsRequest(.group, group, configs)
         let response = try await cluster.send(request, to: .controller) {
             $0.responses.map(\.errorCode)
         }

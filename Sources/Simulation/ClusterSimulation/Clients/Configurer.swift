@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -46,15 +47,7 @@ final class Configurer: @unchecked Sendable {
     }
 
     private func set(_ value: String, of setting: Setting) async {
-        var config = IncrementalAlterConfigsRequest.AlterableConfig()
-        config.name = setting.key
-        config.value = value
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        resource.resourceType = 2
-        resource.resourceName = setting.topic
-        resource.configs = [config]
-        var request = IncrementalAlterConfigsRequest()
-        request.resources = [resource]
+        let request = IncrementalAlterConfigsRequest(.topic, setting.topic, [(setting.key, value)])
         let response = await client.ask(client.controller, request, version: 0, within: .seconds(3))
         if response?.responses.first?.errorCode == 0 {
             acknowledged[setting] = value

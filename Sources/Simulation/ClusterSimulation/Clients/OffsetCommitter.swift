@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -55,18 +56,7 @@ final class OffsetCommitter: @unchecked Sendable {
 
     private func commit(_ node: Int32) async -> Bool {
         offset += 1
-        var part = OffsetCommitRequest.OffsetCommitRequestPartition()
-        part.partitionIndex = place.partition
-        part.committedOffset = offset
-        part.committedMetadata = ""
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        topic.name = place.topic
-        topic.partitions = [part]
-        var request = OffsetCommitRequest()
-        request.groupId = group
-        request.generationIdOrMemberEpoch = -1
-        request.memberId = ""
-        request.topics = [topic]
+        let request = OffsetCommitRequest(group: group, [place: offset])
         record(.invoke)
         let response = await client.ask(node, request, version: 7)
         guard response?.topics.first?.partitions.first?.errorCode == 0 else {

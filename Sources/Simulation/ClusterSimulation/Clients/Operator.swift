@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -6,7 +7,6 @@ import Platform
 /// Who creates, deletes, moves and configures topics.
 final class Operator: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    enum ResourceType: Int8 { case topic = 2, group = 32 }
 
     private let client: KafkaClient
     private static let mostPassing = 6
@@ -54,28 +54,6 @@ final class Operator: @unchecked Sendable {
         return Int16(world.drawsPair(from: &client.generator) ? min(2, most) : most)
     }
 
-    static func creation(
-        _ name: String,
-        _ partitions: Int32,
-        replicas: Int16,
-        _ configs: [(name: String, value: String)]
-    ) -> CreateTopicsRequest {
-        var topic = CreateTopicsRequest.CreatableTopic()
-        topic.name = name
-        topic.numPartitions = partitions
-        topic.replicationFactor = replicas
-        topic.configs = configs.map { config in
-            var entry = CreateTopicsRequest.CreatableTopicConfig()
-            entry.name = config.name
-            entry.value = config.value
-            return entry
-        }
-        var request = CreateTopicsRequest()
-        request.topics = [topic]
-        request.timeoutMs = 8_000
-        return request
-    }
-
     /// Whether the topic is known to exist.
     func create(
         _ name: String,
@@ -83,7 +61,13 @@ final class Operator: @unchecked Sendable {
         replicas: Int16,
         configs: [(name: String, value: String)]
     ) async -> Bool {
-        let request = Self.creation(name, partitions, replicas: replicas, configs)
+        let request = CreateTopicsRequest(
+            [name],
+            partitions: partitions,
+            replicas: replicas,
+            configs: configs.map { ($0, $1) },
+            timeoutMs: 8_000
+        )
         guard let response = await client.ask(client.controller, request, version: 5),
             let code = response.topics.first?.errorCode
         else { return false }
@@ -117,13 +101,11 @@ final class Operator: @unchecked Sendable {
         guard let topic = passing.popLast() else { return }
         // Whether it has grown may stay unknown: it is deleted next.
         world.deletes(topic.name)
-        var entry = CreatePartitionsRequest.CreatePartitionsTopic()
-        entry.name = topic.name
-        entry.count = topic.partitions + 1
-        entry.assignments = nil
-        var request = CreatePartitionsRequest()
-        request.topics = [entry]
-        request.timeoutMs = 8_000
+        let request = CreatePartitionsRequest(
+            topic: topic.name,
+            total: topic.partitions + 1,
+            timeoutMs: 8_000
+        )
         _ = await client.ask(client.controller, request, version: 1)
         var deletion = DeleteTopicsRequest()
         deletion.topicNames = [topic.name]
@@ -195,32 +177,13 @@ final class Operator: @unchecked Sendable {
     }
 
     func configure(
-        _ type: ResourceType,
+        _ type: ConfigResourceType,
         _ name: String,
         _ configs: [(name: String, value: String)]
     ) async -> Bool {
-        let request = Self.alteration(type, name, configs)
+        let request = IncrementalAlterConfigsRequest(type, name, configs.map { ($0, $1) })
         let response = await client.ask(client.controller, request, version: 0)
         return response?.responses.first?.errorCode == 0
-    }
-
-    static func alteration(
-        _ type: ResourceType,
-        _ name: String,
-        _ configs: [(name: String, value: String)]
-    ) -> IncrementalAlterConfigsRequest {
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        resource.resourceType = type.rawValue
-        resource.resourceName = name
-        resource.configs = configs.map { config in
-            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
-            entry.name = config.name
-            entry.value = config.value
-            return entry
-        }
-        var request = IncrementalAlterConfigsRequest()
-        request.resources = [resource]
-        return request
     }
 
     private static func word(for code: Int16?) -> String {
@@ -233,16 +196,9 @@ final class Operator: @unchecked Sendable {
         let places = world.places + world.transactionalPlaces
         let place = places[client.generator.below(places.count)]
         guard let leader = await client.leader(of: place) else { return }
-        var part = DeleteRecordsRequest.DeleteRecordsPartition()
-        part.partitionIndex = place.partition
-        part.offset = Int64(client.generator.below(200))
-        world.deletesRecords(of: place, before: part.offset)
-        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
-        topic.name = place.topic
-        topic.partitions = [part]
-        var request = DeleteRecordsRequest()
-        request.topics = [topic]
-        request.timeoutMs = 5_000
+        let offset = Int64(client.generator.below(200))
+        world.deletesRecords(of: place, before: offset)
+        let request = DeleteRecordsRequest(before: [place: offset], timeoutMs: 5_000)
         _ = await client.ask(leader, request, version: 1)
     }
 }

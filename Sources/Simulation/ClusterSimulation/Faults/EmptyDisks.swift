@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -97,11 +98,8 @@ final class EmptyDisks: @unchecked Sendable {
     private func write(to name: String, on replicas: [Int32], _ client: KafkaClient) async -> Bool {
         var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
         assignment.brokerIds = replicas
-        var topic = CreateTopicsRequest.CreatableTopic()
-        (topic.name, topic.assignments) = (name, [assignment])
-        (topic.numPartitions, topic.replicationFactor) = (-1, -1)
-        var creation = CreateTopicsRequest()
-        (creation.topics, creation.timeoutMs) = ([topic], 8_000)
+        var creation = CreateTopicsRequest([name], partitions: -1, replicas: -1, timeoutMs: 8_000)
+        creation.topics[0].assignments = [assignment]
         _ = await client.ask(replicas[0], creation, version: 5)
         await client.loop.sleep(nanoseconds: .milliseconds(300))
         var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -237,19 +238,10 @@ final class GroupWorkloadMember: @unchecked Sendable {
 
     /// Returns whether the commit was acknowledged.
     private func commit(_ place: TopicPartition, memberID: String, epoch: Int32) async -> Bool {
-        var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
-        partition.partitionIndex = place.partition
-        partition.committedOffset = group.nextOffset()
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        topic.name = place.topic
-        topic.partitions = [partition]
-        var request = OffsetCommitRequest()
-        request.groupId = group.name
-        request.generationIdOrMemberEpoch = epoch
-        request.memberId = memberID
+        let offset = group.nextOffset()
+        var request = OffsetCommitRequest(group: group.name, [place: offset])
+        (request.memberId, request.generationIdOrMemberEpoch) = (memberID, epoch)
         request.groupInstanceId = instanceID
-        request.topics = [topic]
-        let offset = partition.committedOffset
         world.record(.commit(.invoke, process: name, group: group.name, place, offset: offset))
         var outcome = HistoryEvent.Phase.unknown
         if case .response(let response, _) = await ask(request, version: 9) {

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -51,16 +52,19 @@ final class RuleChanges: @unchecked Sendable {
         ]
         let acl = acls[client.generator.below(acls.count)]
         if client.generator.chance(2, in: 3) {
-            await send(SecurityAdministrator.creation(of: acl), version: 3)
+            await send(CreateAclsRequest([acl]), version: 3)
         } else {
-            await send(SecurityAdministrator.deletion(of: acl), version: 3)
+            await send(DeleteAclsRequest(reverting: CreateAclsRequest([acl])), version: 3)
         }
     }
 
     private func changeQuota(of user: String) async {
         let rate = client.generator.chance(1, in: 3) ? nil : Double(1 + client.generator.below(9))
         let entity = QuotaEntity(user: .named(user))
-        let request = SecurityAdministrator.alteration(of: entity, .producerByteRate, to: rate)
+        let request = AlterClientQuotasRequest(
+            entity: entity.components,
+            [(QuotaKey.producerByteRate.rawValue, rate)]
+        )
         await send(request, version: 1)
     }
 
@@ -82,8 +86,7 @@ final class RuleChanges: @unchecked Sendable {
         let nodes = source.world.nodes
         for fence in topics.map(FenceAcls.init)
         where !nodes.contains(where: { $0.image.acls.contains(fence.denial) }) {
-            var request = SecurityAdministrator.creation(of: fence.mark)
-            request.creations += SecurityAdministrator.creation(of: fence.denial).creations
+            let request = CreateAclsRequest([fence.mark, fence.denial])
             fenceAcls.formUnion([fence.mark, fence.denial])
             while !nodes.allSatisfy({ $0.image.acls.contains(fence.denial) }) {
                 await send(request, version: 3)

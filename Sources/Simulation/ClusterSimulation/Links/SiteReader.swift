@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -48,8 +49,7 @@ final class SiteReader: @unchecked Sendable {
 
     /// By partition; `nil` without a response.
     func positions(of group: String) async -> [Position]? {
-        var request = OffsetFetchRequest()
-        (request.groupId, request.topics) = (group, nil)
+        let request = OffsetFetchRequest(group: group, nil)
         let coordinator = RetryingClient.Destination.groupCoordinator(group)
         let outcome = await requests.send(request, version: 5, to: coordinator, attempts: 3) {
             $0.errorCode
@@ -124,12 +124,7 @@ final class SiteReader: @unchecked Sendable {
 
     /// Whether the records below `offset` are known to be deleted.
     func deleteRecords(of place: TopicPartition, before offset: Int64) async -> Bool {
-        var part = DeleteRecordsRequest.DeleteRecordsPartition()
-        (part.partitionIndex, part.offset) = (place.partition, offset)
-        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
-        (topic.name, topic.partitions) = (place.topic, [part])
-        var request = DeleteRecordsRequest()
-        (request.topics, request.timeoutMs) = ([topic], 1_000)
+        let request = DeleteRecordsRequest(before: [place: offset], timeoutMs: 1_000)
         let outcome = await requests.send(request, version: 1, to: .leader(place), attempts: 2) {
             $0.topics.first?.partitions.first?.errorCode
         }

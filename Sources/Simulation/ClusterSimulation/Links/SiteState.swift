@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -91,10 +92,7 @@ struct SiteState {
         count: Int32,
         by reader: SiteReader
     ) async {
-        var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
-        (asked.groupId, asked.topics) = (group, nil)
-        var request = DescribeShareGroupOffsetsRequest()
-        request.groups = [asked]
+        let request = DescribeShareGroupOffsetsRequest(groups: [group])
         let partitions =
             await reader.insist {
                 let outcome = await reader.requests

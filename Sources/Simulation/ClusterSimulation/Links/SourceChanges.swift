@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -58,14 +59,8 @@ final class SourceChanges: @unchecked Sendable {
             let limit = ("share.delivery.count.limit", "\(2 + client.generator.below(8))")
             _ = await admin.configure(.group, group, [limit])
             let end = await reader.end(of: place) ?? 0
-            var part = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition()
-            (part.partitionIndex, part.startOffset) = (
-                0, Int64(client.generator.below(Int(end) + 1))
-            )
-            var topic = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestTopic()
-            (topic.topicName, topic.partitions) = (place.topic, [part])
-            var request = AlterShareGroupOffsetsRequest()
-            (request.groupId, request.topics) = (group, [topic])
+            let start = Int64(client.generator.below(Int(end) + 1))
+            let request = AlterShareGroupOffsetsRequest(group: group, starts: [place: start])
             _ = await reader.requests.send(
                 request,
                 version: 0,
@@ -96,10 +91,7 @@ final class SourceChanges: @unchecked Sendable {
         await create(name, partitions: 1)
         var producers = [startProducer(0)]
         await client.pause(upTo: step)
-        var entry = CreatePartitionsRequest.CreatePartitionsTopic()
-        (entry.name, entry.count, entry.assignments) = (name, 2, nil)
-        var request = CreatePartitionsRequest()
-        (request.topics, request.timeoutMs) = ([entry], 3_000)
+        let request = CreatePartitionsRequest(topic: name, total: 2, timeoutMs: 3_000)
         while source.image?.topic(name)?.partitions.count != 2 {
             _ = await client.ask(client.controller, request, version: 1)
             await client.pause(upTo: .milliseconds(100))
@@ -190,14 +182,7 @@ final class SourceChanges: @unchecked Sendable {
         via requests: RetryingClient
     ) async -> Bool {
         let place = plan.plainPlaces[0]
-        var part = OffsetCommitRequest.OffsetCommitRequestPartition()
-        (part.partitionIndex, part.committedOffset) = (place.partition, offset)
-        part.committedMetadata = ""
-        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-        (topic.name, topic.partitions) = (place.topic, [part])
-        var request = OffsetCommitRequest()
-        (request.groupId, request.topics) = (group, [topic])
-        (request.generationIdOrMemberEpoch, request.memberId) = (-1, "")
+        let request = OffsetCommitRequest(group: group, [place: offset])
         let outcome = await requests.send(
             request,
             version: 7,

@@ -1,6 +1,7 @@
 import Broker
 import ClusterMetadata
 import KafkaHistory
+import KafkaProtocol
 import Platform
 import SchemaRegistry
 import Simulator

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -204,7 +205,7 @@ final class SecuredUser: @unchecked Sendable {
     private func grantItselfEverything(at node: SimulatedNode) async {
         let user = Principal(user: account.name)
         let acl = AclBinding(.allow, user, .all, on: .topic, AclBinding.wildcard)
-        let response = await client.ask(node, SecurityAdministrator.creation(of: acl), version: 3)
+        let response = await client.ask(node, CreateAclsRequest([acl]), version: 3)
         guard let code = response?.results.first?.errorCode,
             code != ErrorCode.clusterAuthorizationFailed.rawValue
         else { return }

@@ -1,6 +1,7 @@
 import Authentication
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -117,93 +118,40 @@ final class SecurityAdministrator {
 
     private func setPassword(of account: Account, at node: SimulatedNode) async -> Int16? {
         let salt = Array("salt-\(world.incarnation)-\(monitor.ledger.end)".utf8)
-        let (mechanism, iterations) = (
-            account.mechanism, ScramCredential.allowedIterations.lowerBound
-        )
-        let salted = mechanism.saltedPassword(
-            Account.password(salt: salt),
-            salt: salt,
-            iterations: iterations
+        let request = AlterUserScramCredentialsRequest(
+            user: account.name,
+            account.mechanism,
+            password: Account.password(salt: salt),
+            salt: salt
         )
         let credential = Scram.credential(
-            saltedPassword: salted,
+            saltedPassword: request.upsertions[0].saltedPassword.array,
             salt: salt,
-            iterations: iterations,
-            mechanism: mechanism
+            iterations: request.upsertions[0].iterations,
+            mechanism: account.mechanism
         )
         monitor.ledger.propose(.credential(user: account.name, credential))
-        var upsertion = AlterUserScramCredentialsRequest.ScramCredentialUpsertion()
-        (upsertion.name, upsertion.mechanism) = (account.name, mechanism.rawValue)
-        (upsertion.salt, upsertion.saltedPassword) = (ByteSlice(salt), ByteSlice(salted))
-        upsertion.iterations = iterations
-        var request = AlterUserScramCredentialsRequest()
-        request.upsertions = [upsertion]
         return await client.ask(node, request, version: 0)?.results.first?.errorCode
     }
 
     private func send(_ record: SecurityRecord, to node: SimulatedNode) async -> Int16? {
         switch record {
         case .removeCredential(let user, let mechanism):
-            var deletion = AlterUserScramCredentialsRequest.ScramCredentialDeletion()
-            (deletion.name, deletion.mechanism) = (user, mechanism.rawValue)
-            var request = AlterUserScramCredentialsRequest()
-            request.deletions = [deletion]
+            let request = AlterUserScramCredentialsRequest(deleting: mechanism, of: [user])
             return await client.ask(node, request, version: 0)?.results.first?.errorCode
         case .acl(let acl):
-            return await client.ask(node, Self.creation(of: acl), version: 3)?.results.first?
+            return await client.ask(node, CreateAclsRequest([acl]), version: 3)?.results.first?
                 .errorCode
         case .removeAcl(let acl):
-            return await client.ask(node, Self.deletion(of: acl), version: 3)?.filterResults.first?
-                .errorCode
+            let request = DeleteAclsRequest(reverting: CreateAclsRequest([acl]))
+            return await client.ask(node, request, version: 3)?.filterResults.first?.errorCode
         case .quota(let entity, let key, let value):
-            let request = Self.alteration(of: entity, key, to: value)
+            let request = AlterClientQuotasRequest(
+                entity: entity.components,
+                [(key.rawValue, value)]
+            )
             return await client.ask(node, request, version: 1)?.entries.first?.errorCode
         case .credential, .bootstrapMark: preconditionFailure("no request carries \(record)")
         }
-    }
-
-    static func creation(of acl: AclBinding) -> CreateAclsRequest {
-        var entry = CreateAclsRequest.AclCreation()
-        (entry.resourceType, entry.resourceName) = (acl.resourceType.rawValue, acl.resourceName)
-        entry.resourcePatternType = acl.pattern.rawValue
-        (entry.principal, entry.host) = (acl.principal.description, acl.host)
-        (entry.operation, entry.permissionType) = (acl.operation.rawValue, acl.permission.rawValue)
-        var request = CreateAclsRequest()
-        request.creations = [entry]
-        return request
-    }
-
-    static func deletion(of acl: AclBinding) -> DeleteAclsRequest {
-        var entry = DeleteAclsRequest.DeleteAclsFilter()
-        entry.resourceTypeFilter = acl.resourceType.rawValue
-        (entry.resourceNameFilter, entry.patternTypeFilter) = (
-            acl.resourceName, acl.pattern.rawValue
-        )
-        (entry.principalFilter, entry.hostFilter) = (acl.principal.description, acl.host)
-        (entry.operation, entry.permissionType) = (acl.operation.rawValue, acl.permission.rawValue)
-        var request = DeleteAclsRequest()
-        request.filters = [entry]
-        return request
-    }
-
-    static func alteration(
-        of entity: QuotaEntity,
-        _ key: QuotaKey,
-        to value: Double?
-    ) -> AlterClientQuotasRequest {
-        var operation = AlterClientQuotasRequest.OpData()
-        (operation.key, operation.value, operation.remove) = (
-            key.rawValue, value ?? 0, value == nil
-        )
-        var entry = AlterClientQuotasRequest.EntryData()
-        entry.entity = entity.components.map { component in
-            var data = AlterClientQuotasRequest.EntityData()
-            (data.entityType, data.entityName) = component
-            return data
-        }
-        entry.ops = [operation]
-        var request = AlterClientQuotasRequest()
-        request.entries = [entry]
-        return request
     }
 }

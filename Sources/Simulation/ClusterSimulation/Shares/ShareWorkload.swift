@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -173,10 +174,7 @@ final class ShareWorkload: @unchecked Sendable {
 
     /// The group's start offsets that are described without an error.
     private func starts(of group: SimulatedShareGroup) async -> [TopicPartition: Int64]? {
-        var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
-        (asked.groupId, asked.topics) = (group.name, nil)
-        var request = DescribeShareGroupOffsetsRequest()
-        request.groups = [asked]
+        let request = DescribeShareGroupOffsetsRequest(groups: [group.name])
         let outcome = await admin.send(request, version: 1, to: .groupCoordinator(group.name)) {
             $0.groups.first?.errorCode
         }

@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -91,12 +92,7 @@ final class RetryingClient: @unchecked Sendable {
 
     /// A group's offset once no transaction has one pending: -1 for none, `nil` without a response.
     func stableOffset(group: String, of place: TopicPartition) async -> Int64? {
-        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
-        topic.name = place.topic
-        topic.partitionIndexes = [place.partition]
-        var request = OffsetFetchRequest()
-        request.groupId = group
-        request.topics = [topic]
+        var request = OffsetFetchRequest(group: group, [place])
         request.requireStable = true
         let world = client.world
         world.record(.asksCommitted(process: client.name, group: group))

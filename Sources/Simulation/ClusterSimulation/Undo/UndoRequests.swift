@@ -1,4 +1,5 @@
 import Bytes
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
@@ -58,8 +59,13 @@ final class UndoRequests: @unchecked Sendable {
 
     func create(_ name: String, partitions: Int, configs: [CompactionPlan.Config]) async {
         let replicas = Int16(min(3, client.world.nodes.count))
-        var request = Operator.creation(name, Int32(partitions), replicas: replicas, configs)
-        request.timeoutMs = Self.timeout
+        let request = CreateTopicsRequest(
+            [name],
+            partitions: Int32(partitions),
+            replicas: replicas,
+            configs: configs.map { ($0, $1) },
+            timeoutMs: Self.timeout
+        )
         _ = await ask(client.controller, request, 5)
     }
 
@@ -72,7 +78,11 @@ final class UndoRequests: @unchecked Sendable {
     }
 
     func configure(_ topic: Topic, _ config: CompactionPlan.Config) async -> Bool {
-        let request = Operator.alteration(.topic, topic.name, [config])
+        let request = IncrementalAlterConfigsRequest(
+            .topic,
+            topic.name,
+            [(config.name, config.value)]
+        )
         return await ask(client.controller, request, 0)?.responses.first?.errorCode == 0
     }
 
@@ -97,12 +107,8 @@ final class UndoRequests: @unchecked Sendable {
     }
 
     func deleteRecords(of partition: Int, of topic: Topic, before offset: Int64) async -> Bool {
-        var part = DeleteRecordsRequest.DeleteRecordsPartition()
-        (part.partitionIndex, part.offset) = (Int32(partition), offset)
-        var entry = DeleteRecordsRequest.DeleteRecordsTopic()
-        (entry.name, entry.partitions) = (topic.name, [part])
-        var request = DeleteRecordsRequest()
-        (request.topics, request.timeoutMs) = ([entry], Self.timeout)
+        let id = TopicPartition(topic: topic.name, partition: Int32(partition))
+        let request = DeleteRecordsRequest(before: [id: offset], timeoutMs: Self.timeout)
         let response = await ask(topic.leaders[partition], request, 1)
         return response?.topics.first?.partitions.first?.errorCode == 0
     }
@@ -159,25 +165,17 @@ final class UndoRequests: @unchecked Sendable {
 
     /// Commits as a tool does, without being a member.
     func commit(_ offsets: [Int64], of topic: Topic, for group: String) async -> Bool {
-        var entry = OffsetCommitRequest.OffsetCommitRequestTopic()
-        entry.name = topic.name
-        entry.partitions = offsets.enumerated().map { index, offset in
-            var part = OffsetCommitRequest.OffsetCommitRequestPartition()
-            (part.partitionIndex, part.committedOffset) = (Int32(index), offset)
-            return part
+        let byPartition = offsets.enumerated().map {
+            (TopicPartition(topic: topic.name, partition: Int32($0)), $1)
         }
-        var request = OffsetCommitRequest()
-        (request.groupId, request.generationIdOrMemberEpoch, request.topics) = (group, -1, [entry])
+        let request = OffsetCommitRequest(group: group, Dictionary(byPartition) { $1 })
         let response = await askCoordinator(of: group, request, 7)
         return response?.topics.first?.partitions.allSatisfy { $0.errorCode == 0 } == true
     }
 
     /// By partition, -1 where there is none; `nil` without a response.
     func positions(in topic: Topic, of group: String) async -> [Int64]? {
-        var entry = OffsetFetchRequest.OffsetFetchRequestTopic()
-        (entry.name, entry.partitionIndexes) = (topic.name, topic.leaders.indices.map(Int32.init))
-        var request = OffsetFetchRequest()
-        (request.groupId, request.topics) = (group, [entry])
+        let request = OffsetFetchRequest(group: group, Self.partitions(of: topic))
         guard let response = await askCoordinator(of: group, request, 5), response.errorCode == 0,
             let found = response.topics.first?.partitions, found.allSatisfy({ $0.errorCode == 0 })
         else { return nil }
@@ -185,18 +183,14 @@ final class UndoRequests: @unchecked Sendable {
     }
 
     func deleteOffsets(in topic: Topic, of group: String) async -> Bool {
-        var entry = OffsetDeleteRequest.OffsetDeleteRequestTopic()
-        entry.name = topic.name
-        entry.partitions = topic.leaders.indices.map {
-            var part = OffsetDeleteRequest.OffsetDeleteRequestPartition()
-            part.partitionIndex = Int32($0)
-            return part
-        }
-        var request = OffsetDeleteRequest()
-        (request.groupId, request.topics) = (group, [entry])
+        let request = OffsetDeleteRequest(group: group, Self.partitions(of: topic))
         let response = await askCoordinator(of: group, request, 0)
         return response?.errorCode == 0
             && response?.topics.first?.partitions.allSatisfy { $0.errorCode == 0 } == true
+    }
+
+    private static func partitions(of topic: Topic) -> [TopicPartition] {
+        topic.leaders.indices.map { TopicPartition(topic: topic.name, partition: Int32($0)) }
     }
 
     func delete(group: String) async -> Bool {
