@@ -42,6 +42,7 @@ struct ClientLayer: Sendable {
         )
         apis = SupportedAPIs(
             settings: broker,
+            environment: control.cluster.environment,
             cache: control.cache,
             metadata: control.metadata,
             groups: coordination.groups,

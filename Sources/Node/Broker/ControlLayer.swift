@@ -26,7 +26,8 @@ struct ControlLayer: Sendable {
 
     init(_ boot: NodeBoot, _ partitions: PartitionLayer) {
         let shards = partitions.shards
-        metadata = Self.makeMetadata(boot, on: shards[0])
+        let metadataShard = shards[Placement.loop(of: MetadataPartition.groupID, of: shards.count)]
+        metadata = Self.makeMetadata(boot, on: metadataShard)
         cache = MetadataCache(
             nodeID: boot.nodeID,
             clusterName: boot.directory.clusterID,
@@ -35,19 +36,15 @@ struct ControlLayer: Sendable {
             shards: shards
         )
         cluster = ClusterState(
-            nodeID: boot.nodeID,
+            loop: boot.loop,
+            environment: partitions.environment,
             shards: shards,
-            published: boot.published,
             metadata: metadata,
             network: boot.network
         )
         moves = LeadershipMoves(cluster: cluster)
         worker = boot.platform.makeWorker(name: "admin")
-        clock = ClockKeeper(
-            shards: shards,
-            network: boot.network,
-            worker: boot.platform.makeWorker(name: "clock")
-        )
+        clock = ClockKeeper(cluster, worker: boot.platform.makeWorker(name: "clock"))
         let hasRestarted = boot.recovered.has(MetadataPartition.groupID)
         partitions.features.configurations.connect(metadata)
         partitions.environment.deletionActs.connect(metadata)
@@ -63,7 +60,7 @@ struct ControlLayer: Sendable {
             (discovery, duties) = (nil, nil)
             return
         }
-        discovery = MemberDiscovery(network, metadata: metadata, shard: shards[0])
+        discovery = MemberDiscovery(network, metadata: metadata)
         duties = ClusterDuties(moves, worker: worker)
         boot.calls.register(MetadataCallHandler(metadata, network: network, isNew: !hasRestarted))
         boot.calls.register(network.generations)
@@ -94,7 +91,7 @@ struct ControlLayer: Sendable {
         await duties.start(cache.leaders)
         await metadata.addObserver(network)
         await metadata.addObserver(
-            BrokerWatch(metadata, network: network, shard: cluster.shards[0])
+            BrokerWatch(metadata, network: network)
         )
     }
 

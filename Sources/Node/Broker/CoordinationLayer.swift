@@ -15,12 +15,13 @@ struct CoordinationLayer: Sendable {
     /// The transaction coordinators hold it weakly.
     let markers: MarkerWriter
 
-    init(_ boot: NodeBoot, _ partitions: PartitionLayer, _ metadata: MetadataService) async {
+    init(_ boot: NodeBoot, _ partitions: PartitionLayer, _ cluster: ClusterState) async {
         let (settings, platform) = (boot.settings, boot.platform)
-        let (shards, environment) = (partitions.shards, partitions.environment)
+        let (shards, environment, metadata) = (
+            cluster.shards, cluster.environment, cluster.metadata
+        )
         shares = await ShareService(
-            shards,
-            metadata: metadata,
+            cluster,
             settings: settings.broker,
             calls: boot.calls,
             metrics: boot.metrics
@@ -48,7 +49,7 @@ struct CoordinationLayer: Sendable {
             leaders: environment.leaders,
             generators: shards.map { _ in platform.makeGenerator() }
         )
-        markers = MarkerWriter(shards: shards, metadata: metadata, published: boot.published)
+        markers = MarkerWriter(cluster)
         transactions = TransactionService(
             TransactionDriver(
                 settings: environment.stateMemory.limiting(settings.transactions),

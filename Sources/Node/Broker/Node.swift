@@ -107,7 +107,7 @@ package final class Node: Sendable {
         directoryLock = boot.directory.lock
         partitions = await PartitionLayer(boot)
         control = ControlLayer(boot, partitions)
-        coordination = await CoordinationLayer(boot, partitions, control.metadata)
+        coordination = await CoordinationLayer(boot, partitions, control.cluster)
         let entry = ClusterEntry(boot, partitions, control, coordination)
         try await entry.run(listeners: listeners)
         clusterID = control.cache.clusterID
@@ -138,8 +138,7 @@ package final class Node: Sendable {
             settings: broker,
             clusterID: control.cache.clusterID,
             configuredNodes: boot.settings.cluster?.nodes.count ?? 1,
-            shards: partitions.shards,
-            metadata: control.metadata,
+            cluster: control.cluster,
             table: partitions.schemas,
             audit: clients.audit,
             metrics: metrics,
@@ -161,7 +160,7 @@ package final class Node: Sendable {
                 server: clients.server,
                 statistics: operations.statistics,
                 history: history,
-                shard: partitions.shards[0]
+                cluster: control.cluster
             ),
             admin: admin,
             links: links,
@@ -191,7 +190,9 @@ package final class Node: Sendable {
         for listener in secured { try listener.socket.listen() }
         await clients.server.start(secured)
         scrubber = Scrubber(
-            maintenance: partitions.maintenance,
+            shards: partitions.shards,
+            cursorShard: control.metadata.shard,
+            in: partitions.features,
             intervalMilliseconds: broker.scrubIntervalMilliseconds
         )
         await scrubber.start()

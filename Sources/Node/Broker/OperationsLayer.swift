@@ -91,11 +91,11 @@ struct OperationsLayer: Sendable {
         let service = RecoveryPointService(
             clusterID: control.cache.clusterID,
             sources: CutSession.Sources(
+                cluster: control.cluster,
                 maintenance: partitions.maintenance,
                 groups: coordination.groups,
                 transactions: coordination.transactions,
                 archiveHold: coordination.shares.archiveHold,
-                published: boot.published,
                 staticConfigs: boot.settings.broker.brokerConfigs,
                 storage: storage,
                 worker: boot.platform.makeWorker(name: "recovery-points")

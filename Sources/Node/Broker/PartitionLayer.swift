@@ -83,7 +83,12 @@ struct PartitionLayer: Sendable {
             maintenance.append(await addFeatures(to: shard))
             shardMirrors.append(await ShardMirrors(of: shard))
         }
-        ShardMaintenance.registerCalls(of: maintenance, in: boot.calls)
+        ShardMaintenance.registerCalls(
+            of: maintenance,
+            environment: environment,
+            on: boot.loop,
+            in: boot.calls
+        )
     }
 
     /// Before any partition starts.

@@ -5,6 +5,7 @@ import Coordination
 import KafkaMessages
 import KafkaServer
 import NodeCore
+import Partitions
 import Platform
 import RecordAPIs
 import Security
@@ -29,6 +30,7 @@ package struct SupportedAPIs {
     }
 
     let settings: BrokerSettings
+    let environment: ShardEnvironment
     let cache: MetadataCache
     let metadata: MetadataService
     let groups: GroupService
@@ -60,6 +62,7 @@ package struct SupportedAPIs {
 
     package init(
         settings: BrokerSettings,
+        environment: ShardEnvironment,
         cache: MetadataCache,
         metadata: MetadataService,
         groups: GroupService,
@@ -81,6 +84,7 @@ package struct SupportedAPIs {
         on platform: any HostPlatform
     ) {
         self.settings = settings
+        self.environment = environment
         self.cache = cache
         self.metadata = metadata
         self.groups = groups

@@ -68,11 +68,16 @@ package struct ShardMaintenance: Sendable {
         uploader.start()
     }
 
-    package static func registerCalls(of all: [ShardMaintenance], in router: NodeCallRouter) {
+    package static func registerCalls(
+        of all: [ShardMaintenance],
+        environment: ShardEnvironment,
+        on loop: EventLoop,
+        in router: NodeCallRouter
+    ) {
         router.register(CleanedOffsets(maintenance: all))
         router.register(RangeService(shards: all.map(\.shard)))
-        router.register(RepackCall(maintenance: all))
-        router.register(LostObjectsCall(maintenance: all))
+        router.register(RepackCall(maintenance: all, in: environment))
+        router.register(LostObjectsCall(maintenance: all, in: environment, on: loop))
     }
 
     /// Returns once the bucket has each partition's records below an offset; they share objects.

@@ -34,7 +34,11 @@ package struct NodeMirrors: Sendable {
     }
 
     /// Grows when a mirror comes, goes, is configured, fails, is postponed or is fetched again.
-    package func changeCount() async -> Int { await run(on: shards[0]) { $0.changeCount }.value }
+    package func changeCount() async -> Int {
+        // All shards share one counter.
+        guard let shard = shards.first else { return 0 }
+        return await run(on: shard) { $0.changeCount }.value
+    }
 
     /// Lets these partitions follow deletions at the source up to these offsets.
     package func allowStarts(_ starts: [(id: TopicPartition, offset: Int64)]) async {

@@ -63,13 +63,13 @@ package actor RegistryService: LoopActor {
         settings: BrokerSettings,
         clusterID: String,
         configuredNodes: Int,
-        shards: [PartitionShard],
-        metadata: MetadataService,
+        cluster: ClusterState,
         table: SchemaTable,
         audit: AuditLog,
         metrics: MetricsRegistry,
         makeWorker: @escaping @Sendable (_ name: String) -> Worker
     ) {
+        let metadata = cluster.metadata
         let memoryBytes = (settings.stateBytes ?? settings.memoryBytes) / 4
         loop = metadata.loop
         (self.audit, self.clusterID) = (audit, clusterID)
@@ -78,10 +78,10 @@ package actor RegistryService: LoopActor {
             adopts: settings.schemaRegistryURL != nil,
             configuredNodes: configuredNodes
         )
-        log = SchemaLog(shards: shards)
+        log = SchemaLog(shards: cluster.shards, in: cluster.environment)
         monitor = RegistryMonitor(
             metrics: metrics,
-            conditions: shards[0].environment.conditions,
+            conditions: cluster.environment.conditions,
             memoryBytes: memoryBytes
         )
         workers = SchemaWorkers(clock: metadata.loop.clock, make: makeWorker)

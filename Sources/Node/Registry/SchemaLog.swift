@@ -45,9 +45,13 @@ package final class SchemaLog: NodeCallHandler {
     private static let readBytes = 1 << 20
 
     private let shards: [PartitionShard]
+    private let environment: ShardEnvironment
     private let isContended = Atomic(false)
 
-    init(shards: [PartitionShard]) { self.shards = shards }
+    init(shards: [PartitionShard], in environment: ShardEnvironment) {
+        self.shards = shards
+        self.environment = environment
+    }
 
     /// With `confirms`, the end is at least that of every append acknowledged before.
     func read(from position: Position, confirms: Bool) async -> Response {
@@ -69,7 +73,6 @@ package final class SchemaLog: NodeCallHandler {
         at position: Position,
         _ rest: ByteSlice
     ) async -> Response {
-        let environment = shards[0].environment
         let image = environment.published.current
         guard let partition = image.topic(SchemasTopic.name)?.partitions.first,
             let leader = environment.leaders.leader(of: partition, in: image)

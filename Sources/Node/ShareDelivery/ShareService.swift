@@ -17,20 +17,14 @@ package final class ShareService: Sendable {
 
     /// Attaches to the shards, before any partition starts.
     package init(
-        _ partitionShards: [PartitionShard],
-        metadata: MetadataService,
+        _ cluster: ClusterState,
         settings: BrokerSettings,
         calls: NodeCallRouter,
         metrics: MetricsRegistry
     ) async {
-        let environment = partitionShards[0].environment
-        let sink = DeadLetterSink(
-            shards: partitionShards,
-            metadata: metadata,
-            staticConfigs: settings.brokerConfigs,
-            metrics: metrics
-        )
-        let hold = ArchiveHold(clock: partitionShards[0].loop.clock)
+        let (environment, metadata) = (cluster.environment, cluster.metadata)
+        let sink = DeadLetterSink(cluster, staticConfigs: settings.brokerConfigs, metrics: metrics)
+        let hold = ArchiveHold(clock: cluster.loop.clock)
         let samples = ShareMetrics(in: metrics, maxSeries: settings.maxMetricSeries)
         configurations = ShareConfigurations(
             published: environment.published,
@@ -43,7 +37,7 @@ package final class ShareService: Sendable {
         let monitor = QueueMonitor(inspector, conditions: environment.conditions)
         var shards: [ShareShard] = []
         var retentions: [QueueRetention] = []
-        for shard in partitionShards {
+        for shard in cluster.shards {
             let context = ShareContext(
                 shard: shard,
                 configurations: configurations,

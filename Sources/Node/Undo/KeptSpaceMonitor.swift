@@ -146,7 +146,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             (isWatching, lastProgress) = (false, nil)
             return nil
         }
-        let space = await DiskSpace.measure(in: cluster.shards[0].environment, on: worker)
+        let space = await DiskSpace.measure(in: cluster.environment, on: worker)
         let (free, reserve) = (space.free, space.reserve)
         if free >= reserve { (freeing.bytes, lastProgress) = (0, nil) }
         let wanted = reserve - free - freeing.bytes

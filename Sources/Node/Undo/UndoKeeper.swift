@@ -61,7 +61,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         timer?.cancel()
         let image = cluster.image
         guard isLeader, !isStopped, image.undo.count > 0 else { return }
-        let clock = cluster.shards[0].environment.clusterClock
+        let clock = cluster.environment.clusterClock
         let (mayExpire, now) = (clock.mayExpire(after: image.undoRetention), clock.now)
         var delay = Self.maxInterval
         for act in image.undo.all {

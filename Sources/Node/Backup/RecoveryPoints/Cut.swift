@@ -59,9 +59,9 @@ actor Cut: LoopActor {
         self.sources = sources
         self.metadata = metadata
         self.participant = participant
-        loop = sources.firstShard.loop
-        nodeID = sources.firstShard.nodeID
-        environment = sources.firstShard.environment
+        loop = sources.cluster.loop
+        nodeID = sources.cluster.nodeID
+        environment = sources.cluster.environment
         nodes = (environment.calls()?.livePeers ?? [:]).mapValues { _ in [] }
         nodes[nodeID] = []
     }
@@ -71,10 +71,10 @@ actor Cut: LoopActor {
         let everyone = nodes.keys.sorted()
         defer {
             Task(executorPreference: loop) {
-                _ = await self.concurrently(everyone) { await self.ask($0, .end) }
+                _ = await self.loop.mapInTasks(everyone) { await self.ask($0, .end) }
             }
         }
-        let time = sources.firstShard.environment.clusterClock.timestamp
+        let time = sources.cluster.environment.clusterClock.timestamp
         let before = try await capture()
         let references = await perform(.writeParts)
         let confirmed = vouched
@@ -186,7 +186,7 @@ actor Cut: LoopActor {
     private func perform(_ step: CutRequest.Step) async -> [PartReference] {
         var written: [PartReference] = []
         let asked = nodes.keys.sorted()
-        let responses = await concurrently(asked) { await self.complete(step, on: $0) }
+        let responses = await loop.mapInTasks(asked) { await self.complete(step, on: $0) }
         for (node, response) in zip(asked, responses) {
             var reason = "it did not finish in time"
             switch response {

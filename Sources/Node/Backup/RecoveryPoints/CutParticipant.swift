@@ -1,3 +1,4 @@
+import ControlPlane
 import NodeCore
 import Partitions
 import Platform
@@ -27,7 +28,7 @@ actor CutParticipant: LoopActor {
 
     init(_ sources: CutSession.Sources) {
         self.sources = sources
-        loop = sources.firstShard.loop
+        loop = sources.cluster.loop
     }
 
     func serve(_ request: CutRequest) async -> CutResponse {

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import ControlPlane
 import Coordination
 import Coordinators
 import KafkaProtocol
@@ -17,37 +18,40 @@ import ShareDelivery
 package actor CutSession: LoopActor {
     /// The parts of a node that a cut involves.
     package struct Sources: Sendable {
+        let cluster: ClusterState
         let maintenance: [ShardMaintenance]
         let groups: GroupService
         let transactions: TransactionService
         let archiveHold: ArchiveHold
-        let published: PublishedImage
         let staticConfigs: [String: String]
         let storage: NodeObjectStorage
         let worker: Worker
 
         package init(
+            cluster: ClusterState,
             maintenance: [ShardMaintenance],
             groups: GroupService,
             transactions: TransactionService,
             archiveHold: ArchiveHold,
-            published: PublishedImage,
             staticConfigs: [String: String],
             storage: NodeObjectStorage,
             worker: Worker
         ) {
+            self.cluster = cluster
             self.maintenance = maintenance
             self.groups = groups
             self.transactions = transactions
             self.archiveHold = archiveHold
-            self.published = published
             self.staticConfigs = staticConfigs
             self.storage = storage
             self.worker = worker
         }
 
         var bucket: Bucket { storage.bucket }
-        var firstShard: PartitionShard { maintenance[0].shard }
+        var lostObjects: LostObjectsCall {
+            LostObjectsCall(maintenance: maintenance, in: cluster.environment, on: cluster.loop)
+        }
+        var published: PublishedImage { cluster.published }
     }
 
     /// For the markers of transactions that are prepared when the hold begins.
@@ -69,7 +73,7 @@ package actor CutSession: LoopActor {
         self.holdID = holdID
         self.sources = sources
         cuts = sources.maintenance.map { ShardCut(maintenance: $0) }
-        loop = sources.firstShard.loop
+        loop = sources.cluster.loop
     }
 
     func perform(_ step: CutRequest.Step) async -> CutResponse {
@@ -108,7 +112,7 @@ package actor CutSession: LoopActor {
     private func holdCommits() async -> CutResponse {
         let leaders = await sources.transactions.currentLeaders()
         holds = leaders
-        let replies = await concurrently(leaders) { [holdID] leader in
+        let replies = await loop.mapInTasks(leaders) { [holdID] leader in
             await leader.request { shard, token, now in
                 shard.holdCommits(
                     holdID,
@@ -134,7 +138,7 @@ package actor CutSession: LoopActor {
     private func releaseCommits() async -> [CoordinatorLeader<TransactionDriver>] {
         let held = holds
         holds = []
-        let replies = await concurrently(held) { [holdID] leader in
+        let replies = await loop.mapInTasks(held) { [holdID] leader in
             await leader.request { $0.releaseCommits(holdID, token: $1, now: $2) }?.code
         }
         return zip(held, replies).filter { $1 == ErrorCode.none }.map(\.0)
@@ -146,10 +150,10 @@ package actor CutSession: LoopActor {
         let expected = holds.count
         let unbroken = await releaseCommits()
         if unbroken.count < expected { CoverageMark.commitHoldBroken.hit() }
-        let coordinators = await concurrently(unbroken) { await $0.isConfirmed() }
-        let areConfirmed = await concurrently(offsets.map(\.leader)) { await $0.isConfirmed() }
+        let coordinators = await loop.mapInTasks(unbroken) { await $0.isConfirmed() }
+        let areConfirmed = await loop.mapInTasks(offsets.map(\.leader)) { await $0.isConfirmed() }
         offsets = zip(offsets, areConfirmed).filter(\.1).map(\.0)
-        captures = await concurrently(Array(zip(cuts, captures))) {
+        captures = await loop.mapInTasks(Array(zip(cuts, captures))) {
             await $0.confirm($0.recapturingSchemas($1, on: $0.shard), on: $0.shard)
         }
         return .done(
@@ -166,7 +170,7 @@ package actor CutSession: LoopActor {
     // MARK: Writing
 
     private func writeParts() async throws -> [PartReference] {
-        let results = await concurrently(Array(zip(cuts, captures))) {
+        let results = await loop.mapInTasks(Array(zip(cuts, captures))) {
             (cut, captures) -> Result<[RecoveryPart.Partition], any Error> in
             do { return .success(try await cut.manifests(of: captures, on: cut.shard)) } catch {
                 return .failure(error)

@@ -48,6 +48,6 @@ struct HeldPoints {
                     + " once they are not needed, delete \(sources.bucket.reader.url)/\($0.key)"
             )
         }
-        sources.firstShard.environment.conditions.set(Self.conditionKind, to: condition)
+        sources.cluster.environment.conditions.set(Self.conditionKind, to: condition)
     }
 }

@@ -1,3 +1,4 @@
+import ControlPlane
 import LogMaintenance
 import LogStorage
 import ObjectStorage
@@ -28,12 +29,12 @@ actor PointObjectCheck: LoopActor {
 
     init(_ sources: CutSession.Sources) {
         self.sources = sources
-        loop = sources.firstShard.loop
+        loop = sources.cluster.loop
     }
 
     /// `named` has the least size of each object.
     func verdict(on named: [ObjectName: Int]) async throws(ObjectStoreError) -> Verdict {
-        let call = LostObjectsCall(maintenance: sources.maintenance)
+        let call = sources.lostObjects
         var lost = try await missing(of: named)
         if !named.isEmpty { lost.formUnion(await call.send().objects.filter { named[$0] != nil }) }
         guard lost.isSubset(of: reported) || repairs == Self.maxRepairs else {

@@ -58,7 +58,7 @@ actor PointScheduler: LoopActor {
         self.metadata = metadata
         self.participant = participant
         self.metrics = metrics
-        loop = sources.firstShard.loop
+        loop = sources.cluster.loop
         objectCheck = PointObjectCheck(sources)
         heldPoints = HeldPoints(sources: sources, metadata: metadata)
         unsavedUsersLimiter = LogLimiter(every: .seconds(3_600), clock: loop.clock)
@@ -66,7 +66,7 @@ actor PointScheduler: LoopActor {
 
     private var now: Int64 { loop.clock.monotonicNanoseconds }
 
-    private var leaders: LeaderTable { sources.firstShard.environment.leaders }
+    private var leaders: LeaderTable { sources.cluster.environment.leaders }
 
     /// Takes what the metadata leader reported; a new leader may know less than its predecessor did.
     func adopt(_ reported: PointStatus) {
@@ -231,7 +231,7 @@ actor PointScheduler: LoopActor {
     private func remember(_ point: RecoveryPoint) {
         // A restored cluster is due for a point of its own, however young the last one is.
         guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
-        let time = sources.firstShard.environment.clusterClock.now
+        let time = sources.cluster.environment.clusterClock.now
         let age = min(max(0, time &- point.time), Self.maxAgeMilliseconds)
         status.newest = .init(
             cut: CutID(term: 0, number: 0),
@@ -264,7 +264,8 @@ actor PointScheduler: LoopActor {
             metrics.collectedObjects.increment(by: report.deletedObjects)
             metrics.collectedBytes.increment(by: report.deletedBytes)
             (failure, missing) = (report.failures.first, report.missing)
-            await RepackCall(maintenance: sources.maintenance).send(report.sparse)
+            let call = RepackCall(maintenance: sources.maintenance, in: sources.cluster.environment)
+            await call.send(report.sparse)
         } catch {
             failure = error
         }

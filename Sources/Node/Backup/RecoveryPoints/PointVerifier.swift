@@ -1,4 +1,5 @@
 import Admin
+import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import LogMaintenance
@@ -33,7 +34,7 @@ package actor PointVerifier: LoopActor {
 
     init(_ sources: CutSession.Sources) {
         self.sources = sources
-        loop = sources.firstShard.loop
+        loop = sources.cluster.loop
     }
 
     private nonisolated var source: any ObjectSource { sources.bucket.reader }
@@ -83,7 +84,7 @@ package actor PointVerifier: LoopActor {
         repeat {
             let round = Array(due.prefix(Self.objectsInFlight))
             due = due.dropFirst(round.count)
-            let errors = await concurrently(round) { await self.check($0) }
+            let errors = await loop.mapInTasks(round) { await self.check($0) }
             for (object, error) in zip(round, errors) {
                 step.objects += 1
                 step.byteCount += object.byteCount
@@ -93,7 +94,7 @@ package actor PointVerifier: LoopActor {
                 step.defects.append(.init(error: "\(error)", records: Self.records(in: object)))
             }
         } while !due.isEmpty && loop.clock.monotonicNanoseconds < deadline
-        if !lost.isEmpty { await LostObjectsCall(maintenance: sources.maintenance).send(lost) }
+        if !lost.isEmpty { await sources.lostObjects.send(lost) }
         if position + step.objects < objects.count { step.next = position + step.objects }
         return step
     }

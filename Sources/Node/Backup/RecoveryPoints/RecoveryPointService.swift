@@ -37,7 +37,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     ) {
         self.sources = sources
         self.metadata = metadata
-        loop = sources.firstShard.loop
+        loop = sources.cluster.loop
         interval = .milliseconds(sources.storage.settings.recoveryIntervalMilliseconds)
         startTime = loop.clock.monotonicNanoseconds
         metrics = RecoveryPointMetrics(in: registry)
@@ -91,8 +91,8 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     private func askLeader(_ request: PointRequest) async -> PointStatus? {
         guard sources.published.current.featureLevel >= .level2, let leader = await metadata.leader
         else { return nil }
-        guard leader != sources.firstShard.nodeID else { return await scheduler.serve(request) }
-        guard let calls = sources.firstShard.environment.calls(),
+        guard leader != sources.cluster.nodeID else { return await scheduler.serve(request) }
+        guard let calls = sources.cluster.environment.calls(),
             let bytes = try? await calls.call(
                 leader,
                 .recoveryPoint,

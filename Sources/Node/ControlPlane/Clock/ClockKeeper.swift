@@ -42,10 +42,10 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     private var issue: ClockIssue?
 
     /// Reads the record; this blocks.
-    package init(shards: [PartitionShard], network: ClusterNetwork?, worker: Worker) {
-        (loop, environment) = (shards[0].loop, shards[0].environment)
-        (self.shards, self.network, self.worker) = (shards, network, worker)
-        isStandalone = network == nil
+    package init(_ cluster: ClusterState, worker: Worker) {
+        (loop, environment) = (cluster.loop, cluster.environment)
+        (shards, network, self.worker) = (cluster.shards, cluster.network, worker)
+        isStandalone = cluster.network == nil
         file = RecordFile(
             environment.dataDirectory + "/" + DirectoryLayout.clockName,
             slotBytes: 4 << 10,
@@ -130,7 +130,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         let asked = voters.filter { node in
             livePeers[node].map { NodeIncarnation.supportedLevel(of: $0) >= .level4 } ?? false
         }
-        let readings = await concurrently(asked) { [clock = loop.clock] node in
+        let readings = await loop.mapInTasks(asked) { [clock = loop.clock] node in
             let began = clock.monotonicNanoseconds
             let response = try? await network.call(
                 node,

@@ -13,6 +13,9 @@ package struct ClusterState: Sendable {
     private static let statusTimeout = Int64.seconds(1)
 
     package let nodeID: Int32
+    /// The first event loop, on which everything runs that exists once per node.
+    package let loop: EventLoop
+    package let environment: ShardEnvironment
     package let shards: [PartitionShard]
     package let published: PublishedImage
     package let metadata: MetadataService
@@ -20,23 +23,23 @@ package struct ClusterState: Sendable {
     package let network: ClusterNetwork?
 
     package init(
-        nodeID: Int32,
+        loop: EventLoop,
+        environment: ShardEnvironment,
         shards: [PartitionShard],
-        published: PublishedImage,
         metadata: MetadataService,
         network: ClusterNetwork?
     ) {
-        self.nodeID = nodeID
+        nodeID = environment.leaders.nodeID
+        self.loop = loop
+        self.environment = environment
         self.shards = shards
-        self.published = published
+        published = environment.published
         self.metadata = metadata
         self.network = network
     }
 
     /// The committed metadata as this node has it.
     package var image: MetadataImage { published.current }
-    /// The first event loop.
-    package var loop: EventLoop { shards[0].loop }
 
     /// All nodes by id: those that are configured and those that registered.
     package var nodeIDs: [Int32] {
@@ -74,7 +77,7 @@ package struct ClusterState: Sendable {
 
     package func status() async -> NodeStatus {
         var status = NodeStatus()
-        let (image, offline) = (image, shards[0].environment.leaders.groups.abandoned)
+        let (image, offline) = (image, environment.leaders.groups.abandoned)
         status.hasOffline = offline.contains { !image.isKept(group: $0) }
         for shard in shards {
             let part = await shard.status

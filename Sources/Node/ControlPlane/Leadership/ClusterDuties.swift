@@ -39,7 +39,7 @@ package final class ClusterDuties: Sendable {
         self.shards = shards
         throttle = ReassignmentThrottle(
             nodeID: nodeID,
-            config: shards[0].environment.raft,
+            config: cluster.environment.raft,
             published: published
         )
         let reports = LeadershipReports(loop: loop, nodeID: nodeID, metadata: metadata)

@@ -37,7 +37,7 @@ package struct LeadershipMoves: NodeCallHandler {
         to node: Int32
     ) async -> LeadershipTransfer {
         let id = TopicPartition(topic: topic, partition: partition)
-        let clock = shards[0].loop.clock
+        let clock = cluster.loop.clock
         let deadline = clock.monotonicNanoseconds + Self.leaderTimeout
         while true {
             guard let found = await status(of: id) else { return .unknownPartition }
@@ -48,7 +48,7 @@ package struct LeadershipMoves: NodeCallHandler {
             guard outcome == .leaderless, clock.monotonicNanoseconds < deadline else {
                 return outcome
             }
-            await shards[0].loop.sleep(nanoseconds: Self.pause)
+            await cluster.loop.sleep(nanoseconds: Self.pause)
         }
     }
 

@@ -32,13 +32,13 @@ package actor MemberDiscovery: LoopActor {
     private var isStoring = false
     private var isStopped = false
 
-    package init(_ network: ClusterNetwork, metadata: MetadataService, shard: PartitionShard) {
-        loop = shard.loop
+    package init(_ network: ClusterNetwork, metadata: MetadataService) {
+        loop = metadata.loop
         peers = network.peers
         settings = network.settings
         self.network = network
         self.metadata = metadata
-        self.shard = shard
+        shard = metadata.shard
         stored = network.peers.table.list
     }
 

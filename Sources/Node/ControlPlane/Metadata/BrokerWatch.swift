@@ -33,7 +33,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     private static let graceChecks = 20
 
     /// Looks as often as beats come: what is heard does not change more often.
-    package init(_ metadata: MetadataService, network: ClusterNetwork, shard: PartitionShard) {
+    package init(_ metadata: MetadataService, network: ClusterNetwork) {
         loop = metadata.loop
         nodeID = network.nodeID
         incarnation = NodeIncarnation.id(of: network.identity.incarnation)
@@ -42,7 +42,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
         self.metadata = metadata
         self.network = network
         voters = MetadataVoters(configured: network.settings.nodes.map(\.id))
-        manager = shard.manager
+        manager = metadata.shard.manager
     }
 
     package nonisolated func leadershipChanged(isLeader: Bool) { onLoop { $0.leads(isLeader) } }

@@ -21,7 +21,8 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     package nonisolated let loop: EventLoop
     package nonisolated let replicatedLog: ReplicatedLog
 
-    private let shard: PartitionShard
+    /// The shard that hosts the metadata partition.
+    package nonisolated let shard: PartitionShard
     private let wal: GroupCommitWAL
     let nodeID: Int32
     /// Of this process; see `NodeIncarnation`.

@@ -271,11 +271,12 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         for storage in left { reclaimer.unpin(storage.group) }
         var running: Set<TopicPartition> = [MetadataPartition.id]
         for shard in shards { running.formUnion(await shard.partitions.values.map(\.directory)) }
-        for id in await shards[0].directories.list() where !running.contains(id) {
+        let directories = shard(of: MetadataPartition.groupID).directories
+        for id in await directories.list() where !running.contains(id) {
             // By then it may have come here again; its start is in the queue.
             let partition = published.current.partition(inDirectory: id)
             guard partition?.assignment.isHosted(on: nodeID) != true else { continue }
-            await shards[0].directories.removeLeft(id, in: published.current)
+            await directories.removeLeft(id, in: published.current)
         }
     }
 

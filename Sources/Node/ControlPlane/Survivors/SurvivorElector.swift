@@ -36,7 +36,7 @@ package actor SurvivorElector: LoopActor {
         metadata: MetadataService,
         follower: TopologyFollower
     ) {
-        loop = shards[0].loop
+        loop = metadata.loop
         self.nodeID = nodeID
         self.shards = shards
         self.metadata = metadata

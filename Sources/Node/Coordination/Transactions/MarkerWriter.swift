@@ -26,20 +26,20 @@ package final class MarkerWriter: Sendable {
     private let confirmedEpochs = Mutex<[Int64: Int32]>([:])
     private let log: Logger
 
-    package init(shards: [PartitionShard], metadata: MetadataService, published: PublishedImage) {
-        self.metadata = metadata
-        self.published = published
-        nodeID = shards[0].nodeID
-        loop = shards[0].loop
-        appender = MarkerAppender(shards: shards)
-        leaders = shards[0].environment.leaders
-        log = shards[0].environment.log
+    package init(_ cluster: ClusterState) {
+        metadata = cluster.metadata
+        published = cluster.published
+        nodeID = cluster.nodeID
+        loop = cluster.loop
+        appender = MarkerAppender(shards: cluster.shards)
+        leaders = cluster.environment.leaders
+        log = cluster.environment.log
         batcher = CallBatcher(
-            loop: shards[0].loop,
+            loop: cluster.loop,
             // The leader's own timeout comes first: it still reports the other partitions.
             timeout: .milliseconds(Int64(MarkerAppender.timeoutMilliseconds) + 500),
             failure: .requestTimedOut,
-            calls: shards[0].environment.calls
+            calls: cluster.environment.calls
         )
     }
 

@@ -12,12 +12,12 @@ struct AlterReplicaLogDirsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...2
 
     let cache: MetadataCache
+    let environment: ShardEnvironment
 
     func handle(
         _ request: AlterReplicaLogDirsRequest,
         _ context: RequestContext
     ) async -> AlterReplicaLogDirsResponse? {
-        let environment = cache.shards[0].environment
         let (files, directory) = (environment.files, environment.dataDirectory)
         let own = await environment.coldReader.run { try? files.absolutePath(directory) }
         let image = cache.image

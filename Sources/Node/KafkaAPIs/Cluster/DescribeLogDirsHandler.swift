@@ -13,6 +13,7 @@ struct DescribeLogDirsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...5
 
     let cache: MetadataCache
+    let environment: ShardEnvironment
 
     private typealias Directory = DescribeLogDirsResponse.DescribeLogDirsResult
 
@@ -20,7 +21,6 @@ struct DescribeLogDirsHandler: RequestHandler {
         _ request: DescribeLogDirsRequest,
         _ context: RequestContext
     ) async -> DescribeLogDirsResponse? {
-        let environment = cache.shards[0].environment
         let (files, path) = (environment.files, environment.dataDirectory)
         var directory = await environment.coldReader.run { Self.volume(path, files) }
         if directory.errorCode == ErrorCode.none.rawValue {

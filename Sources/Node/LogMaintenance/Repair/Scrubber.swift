@@ -21,22 +21,29 @@ package actor Scrubber: LoopActor {
     package nonisolated let loop: EventLoop
 
     private let shards: [PartitionShard]
+    private let cursorShard: PartitionShard
     private let intervalMilliseconds: Int64
     private let metrics: RepairMetrics
     private let limiter: LogLimiter
     private var cursor: ScrubCursor?
     private var savedAt: Int64 = 0
 
-    /// An interval of 0 turns it off.
-    package init(maintenance: [ShardMaintenance], intervalMilliseconds: Int64) {
-        loop = maintenance[0].shard.loop
-        shards = maintenance.map(\.shard)
-        metrics = maintenance[0].repairs.environment.repairMetrics
+    /// An interval of 0 turns it off; `cursorShard` reads and writes the cursor file.
+    package init(
+        shards: [PartitionShard],
+        cursorShard: PartitionShard,
+        in maintenance: MaintenanceEnvironment,
+        intervalMilliseconds: Int64
+    ) {
+        loop = cursorShard.loop
+        self.shards = shards
+        self.cursorShard = cursorShard
+        metrics = maintenance.repairMetrics
         self.intervalMilliseconds = intervalMilliseconds
         limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
     }
 
-    private var environment: ShardEnvironment { shards[0].environment }
+    private var environment: ShardEnvironment { cursorShard.environment }
 
     package func start() {
         guard intervalMilliseconds > 0 else { return }
@@ -72,7 +79,7 @@ package actor Scrubber: LoopActor {
     private func loadedCursor() async -> ScrubCursor {
         if let cursor { return cursor }
         let (directory, files) = (environment.dataDirectory, environment.files)
-        let stored = try? await shards[0].step(.scrubbing) {
+        let stored = try? await cursorShard.step(.scrubbing) {
             (ScrubCursor.read(from: directory, files), 0)
         }
         if let stored {
@@ -90,7 +97,7 @@ package actor Scrubber: LoopActor {
         savedAt = loop.clock.monotonicNanoseconds
         let (directory, files) = (environment.dataDirectory, environment.files)
         do {
-            try await shards[0].step(.scrubbing) { (try new.write(to: directory, files), 0) }
+            try await cursorShard.step(.scrubbing) { (try new.write(to: directory, files), 0) }
         } catch {
             logFailure(error)
         }

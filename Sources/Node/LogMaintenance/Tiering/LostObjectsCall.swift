@@ -34,23 +34,29 @@ package struct LostObjectsCall: NodeCallHandler {
     private static let timeout = Int64.seconds(1)
 
     let maintenance: [ShardMaintenance]
+    let environment: ShardEnvironment
+    let loop: EventLoop
 
-    package init(maintenance: [ShardMaintenance]) {
+    package init(
+        maintenance: [ShardMaintenance],
+        in environment: ShardEnvironment,
+        on loop: EventLoop
+    ) {
         self.maintenance = maintenance
+        self.environment = environment
+        self.loop = loop
     }
 
     /// Asks this node and all that are heard, and joins their responses.
     @discardableResult
     package func send(_ objects: Set<ObjectName> = []) async -> Message {
         var sum = await respond(to: objects)
-        let shard = maintenance[0].shard
-        let environment = shard.environment
         guard environment.logFormat() >= .level3, let calls = environment.calls() else {
             return sum
         }
         let request = Message(objects: objects).encoded()
-        let others = calls.livePeers.keys.sorted().filter { $0 != shard.nodeID }
-        let responses = await shard.concurrently(others) { node in
+        let others = calls.livePeers.keys.sorted().filter { $0 != environment.leaders.nodeID }
+        let responses = await loop.mapInTasks(others) { node in
             try? Message(
                 decoding: await calls.call(node, .lostObjects, request, within: Self.timeout)
             )

@@ -13,9 +13,11 @@ package struct RepackCall: NodeCallHandler {
     private static let timeout = Int64.seconds(1)
 
     let maintenance: [ShardMaintenance]
+    let environment: ShardEnvironment
 
-    package init(maintenance: [ShardMaintenance]) {
+    package init(maintenance: [ShardMaintenance], in environment: ShardEnvironment) {
         self.maintenance = maintenance
+        self.environment = environment
     }
 
     /// Asks every node that is heard, and this one; the next collection asks again.
@@ -26,9 +28,8 @@ package struct RepackCall: NodeCallHandler {
         for object in objects { object.write(to: &writer) }
         let request = writer.finishContiguous()
         await repack(Set(objects))
-        let shard = maintenance[0].shard
-        guard let calls = shard.environment.calls() else { return }
-        for node in calls.livePeers.keys.sorted() where node != shard.nodeID {
+        guard let calls = environment.calls() else { return }
+        for node in calls.livePeers.keys.sorted() where node != environment.leaders.nodeID {
             _ = try? await calls.call(node, .repack, request, within: Self.timeout)
         }
     }

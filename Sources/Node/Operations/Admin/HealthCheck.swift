@@ -31,7 +31,7 @@ final class HealthCheck: NodeCallHandler {
         self.objectStore = objectStore
         self.recoveryPoints = recoveryPoints
         self.worker = worker
-        wal = cluster.shards[0].environment.wal
+        wal = cluster.environment.wal
     }
 
     /// From now on the node is not ready.
@@ -124,10 +124,10 @@ final class HealthCheck: NodeCallHandler {
 
     private func replicaReport() async -> ReplicaReport {
         let damage = await DamagedRecords.all(on: cluster.shards)
-        let groups = cluster.shards[0].environment.leaders.groups
+        let groups = cluster.environment.leaders.groups
         var report = ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)
         report.objectStore = await objectStore.failures(in: cluster.image)
-        report.conditions = cluster.shards[0].environment.conditions.all
+        report.conditions = cluster.environment.conditions.all
         let cached = await CachedWritesReport(of: cluster.shards)
         report.lackingCachedWrites = cached.lacking
         report.losses = cached.losses.filter { groups.led.contains($0.key) }

@@ -128,7 +128,7 @@ package final class NodeAdmin: AdminView {
     }
 
     package func takeOverBucket() async -> BucketTakeover {
-        let conditions = cluster.shards[0].environment.conditions
+        let conditions = cluster.environment.conditions
         return await BucketMonitor.requestTakeover(of: bucket, conditions: conditions)
     }
 

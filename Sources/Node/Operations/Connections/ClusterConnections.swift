@@ -41,7 +41,7 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         for caller: ConsoleCaller
     ) async throws(ConsoleError) -> JSONValue {
         let query = try ConnectionQuery(parameters, for: caller.kind)
-        let responses: [Response] = await server.concurrently(try nodes(parameters)) {
+        let responses: [Response] = await server.loop.mapInTasks(try nodes(parameters)) {
             ($0, await ask($0, query))
         }
         return await worker.run { Self.json(responses, query) }

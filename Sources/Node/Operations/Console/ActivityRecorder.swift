@@ -1,3 +1,4 @@
+import ControlPlane
 import KafkaMessages
 import KafkaServer
 import Partitions
@@ -30,12 +31,12 @@ package final class ActivityRecorder: Sendable {
         server: SocketServer,
         statistics: ClusterStatistics,
         history: ClusterHistory,
-        shard: PartitionShard
+        cluster: ClusterState
     ) {
         self.router = router
         self.server = server
-        records = shard.environment.producedRecords
-        loop = shard.loop
+        records = cluster.environment.producedRecords
+        loop = cluster.loop
         self.statistics = statistics
         self.history = history
         began = loop.clock.monotonicNanoseconds

@@ -1,4 +1,5 @@
 import Bytes
+import ControlPlane
 import KafkaMessages
 import KafkaServer
 import NodeCore
@@ -35,20 +36,20 @@ package final class ConsoleService: NodeCallHandler {
         server: SocketServer,
         statistics: ClusterStatistics,
         history: ClusterHistory,
-        shard: PartitionShard
+        cluster: ClusterState
     ) {
         self.listeners = listeners
-        reader = shard.environment.coldReader
+        reader = cluster.environment.coldReader
         self.router = router
         self.history = history
-        loop = shard.loop
+        loop = cluster.loop
         limiter = LogLimiter(every: .seconds(1), clock: loop.clock)
         activity = ActivityRecorder(
             router: router,
             server: server,
             statistics: statistics,
             history: history,
-            shard: shard
+            cluster: cluster
         )
     }
 

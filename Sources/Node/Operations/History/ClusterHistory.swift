@@ -41,8 +41,13 @@ package final class ClusterHistory: NodeCallHandler {
         self.cluster = cluster
         self.statistics = statistics
         self.worker = worker
-        let limit = cluster.shards[0].environment.budget.limit / Self.memoryDivisor
-        traffic = TrafficHistory(shards: cluster.shards, worker: worker, limit: limit)
+        let limit = cluster.environment.budget.limit / Self.memoryDivisor
+        traffic = TrafficHistory(
+            shards: cluster.shards,
+            clock: cluster.loop.clock,
+            worker: worker,
+            limit: limit
+        )
         groups = GroupHistory(
             coordinators: coordinators,
             shares: shares,
@@ -127,7 +132,7 @@ package final class ClusterHistory: NodeCallHandler {
         _ request: some StatisticsItem
     ) async -> [Int32: Response] {
         let (payload, nodes) = (request.payload, cluster.nodeIDs)
-        let responses = await cluster.shards[0].concurrently(nodes) { [self] in
+        let responses = await cluster.loop.mapInTasks(nodes) { [self] in
             await call($0, operation, payload)
         }
         return await worker.run {

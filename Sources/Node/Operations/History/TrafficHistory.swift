@@ -61,11 +61,13 @@ final class TrafficHistory: Sendable {
     private static let shortestWindow = Int64.seconds(4)
 
     private let shards: [PartitionShard]
+    private let clock: any Clock
     private let worker: Worker
     private let state: Mutex<State>
 
-    init(shards: [PartitionShard], worker: Worker, limit: Int) {
+    init(shards: [PartitionShard], clock: any Clock, worker: Worker, limit: Int) {
         self.shards = shards
+        self.clock = clock
         self.worker = worker
         state = Mutex(State(values: RecentValues(limit: limit)))
     }
@@ -128,7 +130,7 @@ final class TrafficHistory: Sendable {
     }
 
     private func read() async -> Reading {
-        let nanoseconds = shards[0].loop.clock.monotonicNanoseconds
+        let nanoseconds = clock.monotonicNanoseconds
         var parts: [[(UInt64, Replica)]] = []
         for shard in shards { parts.append(await Self.replicas(on: shard)) }
         return await worker.run { [parts] in

@@ -19,10 +19,10 @@ final class BacklogReader: Sendable {
     /// By the offset at which the search began, which is not below the log's start.
     private let cache = Mutex<[OffsetReference: NextRecordLookup.Outcome]>([:])
 
-    init(shards: [PartitionShard], disk: TimedWorkers) {
+    init(shards: [PartitionShard], disk: TimedWorkers, clock: any Clock) {
         self.shards = shards
         self.disk = disk
-        clock = shards[0].loop.clock
+        self.clock = clock
     }
 
     /// One element per offset; `nil` where this node does not lead.

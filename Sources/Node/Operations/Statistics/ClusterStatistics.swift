@@ -26,6 +26,7 @@ package final class ClusterStatistics: NodeCallHandler {
     private static let coordinatorTimeout = Int64.seconds(2)
 
     private let nodeID: Int32
+    private let environment: ShardEnvironment
     private let shards: [PartitionShard]
     private let coordinators: GroupService
     private let published: PublishedImage
@@ -46,6 +47,7 @@ package final class ClusterStatistics: NodeCallHandler {
         diskWorker: Worker
     ) {
         nodeID = cluster.nodeID
+        environment = cluster.environment
         shards = cluster.shards
         coordinators = groups
         published = cluster.published
@@ -53,13 +55,13 @@ package final class ClusterStatistics: NodeCallHandler {
         self.worker = worker
         self.shares = ShareBacklogs(client: shares, loop: cluster.loop)
         disk = TimedWorkers([diskWorker], loop: cluster.loop)
-        backlogs = BacklogReader(shards: shards, disk: disk)
         clock = cluster.loop.clock
+        backlogs = BacklogReader(shards: shards, disk: disk, clock: clock)
     }
 
     /// The volume of this node's data directory; the last reading while the disk is slow.
     func diskSpace() async -> DiskSpace? {
-        let (files, path) = (shards[0].environment.files, shards[0].environment.dataDirectory)
+        let (files, path) = (environment.files, environment.dataDirectory)
         _ = await disk.run(timeout: .milliseconds(50)) { [self] in
             let found = try? DiskSpace(
                 totalBytes: files.totalBytes(path),
@@ -200,7 +202,7 @@ package final class ClusterStatistics: NodeCallHandler {
     /// The lag of groups, from the leaders of their partitions.
     func lag(of groups: [GroupOffsets]) async -> [GroupLag] {
         let image = published.current
-        let leaders = shards[0].environment.leaders
+        let leaders = environment.leaders
         async let asked = shares.lags(of: groups.filter { $0.summary.type == .share }, in: image)
         let wanted = await worker.run {
             var wanted: [Int32: [OffsetReference]] = [:]

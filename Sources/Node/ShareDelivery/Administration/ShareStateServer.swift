@@ -48,7 +48,7 @@ struct ShareStateServer: NodeCallHandler {
         var out = ByteWriter(capacity: 64)
         guard call.operation != .readShareState else { return await readStates(request) }
         guard call.operation == .changeShareState else {
-            let summaries = await shards[0].concurrently(places) {
+            let summaries = await metadata.loop.mapInTasks(places) {
                 await Self.describe(
                     request.group,
                     in: request.groupIDs[$0],
@@ -61,7 +61,7 @@ struct ShareStateServer: NodeCallHandler {
         // So the first delivery follows the configuration that was set before the group started.
         guard let image = try? await metadata.linearizableImage(), image.featureLevel >= .level3
         else { return nil }
-        let errors = await shards[0].concurrently(places) {
+        let errors = await metadata.loop.mapInTasks(places) {
             await Self.change(request, at: $0, on: shard(of: request.groupIDs[$0]))
         }
         for error in errors { out.write(error.rawValue) }
@@ -73,7 +73,7 @@ struct ShareStateServer: NodeCallHandler {
     }
 
     private func readStates(_ request: Request) async -> ByteSlice {
-        let results = await shards[0].concurrently(request.groupIDs) {
+        let results = await metadata.loop.mapInTasks(request.groupIDs) {
             await Self.progress(of: request.group, in: $0, on: shard(of: $0))
         }
         var out = ByteWriter(capacity: 256)

@@ -48,26 +48,17 @@ final class DeadLetterSink: NodeCallHandler {
     let incidents: DeadLetterIncidents
     /// A round holds about 3 MiB, unless a record is larger.
     let rounds = RoundLimit(8)
+    private let environment: ShardEnvironment
     private let shards: [PartitionShard]
     private let staticConfigs: [String: String]
 
-    init(
-        shards: [PartitionShard],
-        metadata: MetadataService,
-        staticConfigs: [String: String],
-        metrics: MetricsRegistry
-    ) {
-        incidents = DeadLetterIncidents(
-            shards[0].environment,
-            clock: shards[0].loop.clock,
-            metrics: metrics
-        )
-        self.shards = shards
-        self.metadata = metadata
+    init(_ cluster: ClusterState, staticConfigs: [String: String], metrics: MetricsRegistry) {
+        environment = cluster.environment
+        incidents = DeadLetterIncidents(environment, clock: cluster.loop.clock, metrics: metrics)
+        shards = cluster.shards
+        metadata = cluster.metadata
         self.staticConfigs = staticConfigs
     }
-
-    private var environment: ShardEnvironment { shards[0].environment }
 
     /// Where the letters of a source partition go; creates the topic if the cluster allows that.
     func target(named name: String, forPartition source: Int32) async throws(ShareError) -> Target {

@@ -21,7 +21,7 @@ package struct CompactionCopies: Sendable {
         calls router: NodeCallRouter
     ) async {
         self.cluster = cluster
-        calls = CopyCalls(cluster.shards[0].environment)
+        calls = CopyCalls(cluster.environment)
         var shards: [ShardCopies] = []
         for each in maintenance {
             shards.append(await Self.attach(to: each.shard, each.cleaner, calls))
@@ -109,7 +109,7 @@ package struct CompactionCopies: Sendable {
         var values: [Value] = []
         for first in stride(from: 0, to: indexes.count, by: Self.concurrentCalls) {
             let some = Array(indexes[first...].prefix(Self.concurrentCalls))
-            values += await cluster.shards[0].concurrently(some, body)
+            values += await cluster.loop.mapInTasks(some, body)
         }
         return values
     }

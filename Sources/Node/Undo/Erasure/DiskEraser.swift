@@ -85,7 +85,7 @@ struct ErasedNode: Sendable {
     let isSettled: @Sendable () async -> Bool
 
     var name: String { "node \(cluster.nodeID)" }
-    var environment: ShardEnvironment { cluster.shards[0].environment }
+    var environment: ShardEnvironment { cluster.environment }
 
     func withFiles<Value: Sendable>(
         _ body: @escaping @Sendable (StrayFiles) throws -> Value
@@ -185,7 +185,7 @@ private actor TopicErasure: LoopActor {
         let image = node.cluster.image
         let topic = image.storedTopic(purged[0].holdingTopicID)
         guard await node.isSettled() else { return ["replicas are being started or removed"] }
-        let reports = await concurrently(shards) {
+        let reports = await loop.mapInTasks(shards) {
             await $0.erase(isRemoved: topic == nil, on: $0.shard)
         }
         var awaited = reports.flatMap(\.awaited)
@@ -267,9 +267,9 @@ private final class ShardErasure: @unchecked Sendable {
             return Report(awaited: ["replicas are being removed"])
         }
         let due = all.map(\.1).filter { !$0.isErased }
-        _ = await shard.concurrently(due) { await $0.dropSegments(on: shard) }
+        _ = await shard.loop.mapInTasks(due) { await $0.dropSegments(on: shard) }
         for eraser in due { await eraser.trimFirstSegment(on: shard) }
-        _ = await shard.concurrently(due) { await $0.removeFiles(on: shard) }
+        _ = await shard.loop.mapInTasks(due) { await $0.removeFiles(on: shard) }
         var report = Report(running: shard.partitions.values.map(\.directory))
         for (partition, eraser) in all {
             if let (end, index) = eraser.deletion {

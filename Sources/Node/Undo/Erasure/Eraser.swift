@@ -152,7 +152,7 @@ package struct Eraser: NodeCallHandler {
 
     /// The response of each node, by id; `nil` for one that gives none.
     private func askAll(_ request: EraseRequest) async -> [(node: Int32, response: ByteSlice?)] {
-        await disk.concurrently(cluster.nodeIDs) { node in
+        await disk.loop.mapInTasks(cluster.nodeIDs) { node in
             (node, await ask(node, request, within: Self.callTimeout))
         }
     }

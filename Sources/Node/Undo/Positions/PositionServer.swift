@@ -36,7 +36,7 @@ struct PositionServer: NodeCallHandler {
         let wanted = cluster.image.offsetsPartitions(of: request.group)
         let leaders = await groups.currentLeaders().filter { wanted.contains($0.partition) }
         let listBytes = Self.maxListBytes / max(1, leaders.count)
-        let responses = await cluster.shards[0].concurrently(leaders) {
+        let responses = await cluster.loop.mapInTasks(leaders) {
             leader -> PositionResponse? in
             guard await leader.isConfirmed() else { return nil }
             switch request {

@@ -153,7 +153,7 @@ package struct SavedPositions: Sendable {
         let wanted = image.offsetsPartitions(of: request.group)
         guard image.featureLevel >= .level4, !wanted.isEmpty else { return ([], true) }
         let nodes = cluster.nodeIDs.filter(cluster.hears)
-        let all = await cluster.shards[0].concurrently(nodes) {
+        let all = await cluster.loop.mapInTasks(nodes) {
             await send(request, to: $0, within: timeout)
         }
         let responses = Dictionary(all.joined().map { ($0.partition, $0) }) {

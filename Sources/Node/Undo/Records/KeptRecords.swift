@@ -80,7 +80,7 @@ package struct KeptRecords: NodeCallHandler {
         _ partitions: [MetadataImage.Partition],
         revealing acts: [Int64]
     ) async -> [UInt64: KeptPartition] {
-        let (image, leaders) = (cluster.image, cluster.shards[0].environment.leaders)
+        let (image, leaders) = (cluster.image, cluster.environment.leaders)
         var byNode: [Int32: [UInt64]] = [:]
         for partition in partitions {
             guard let node = leaders.leader(of: partition, in: image) else { continue }

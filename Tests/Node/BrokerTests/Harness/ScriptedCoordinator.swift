@@ -8,6 +8,7 @@ import Testing
 
 @testable import Broker
 @testable import Coordination
+@testable import Operations
 @testable import Partitions
 
 /// Stands in for the transaction coordinators of a ``NodeCluster``; node 1 coordinates every id.
@@ -141,11 +142,7 @@ final class ScriptedCoordinator: LocalTransactionCoordinator, @unchecked Sendabl
 
     func writer(on node: Int32) throws -> MarkerWriter {
         let admin = try #require(cluster.machine(node).node).admin
-        return MarkerWriter(
-            shards: admin.shards,
-            metadata: admin.metadata,
-            published: admin.published
-        )
+        return MarkerWriter(admin.cluster)
     }
 
     static func marker(

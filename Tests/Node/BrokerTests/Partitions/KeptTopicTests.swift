@@ -282,7 +282,7 @@ import Testing
         let act = try cluster.deleteAndKeep("t")
         try cluster.createTopic("t", on: [[1, 2, 3]])
         let node = try #require(cluster.machine(3).node)
-        let (metadata, shards) = (node.admin.metadata, node.admin.shards)
+        let metadata = node.admin.metadata
         try cluster.eventually("node 3 has the new topic") { cluster.machine(3).topic("t") != nil }
         try cluster.perform { _ in await Self.takeOffline(metadata) }
         let markers = [TransactionMarker.Outcome.abort, .commit].map {
@@ -290,11 +290,7 @@ import Testing
         }
         let deferred = DeferredMarker(markers[0], bumpsEpoch: false, partitions: [0])
         try cluster.write(undo: .deferMarker(act: act, deferred))
-        let writer = MarkerWriter(
-            shards: shards,
-            metadata: metadata,
-            published: node.admin.published
-        )
+        let writer = MarkerWriter(node.admin.cluster)
         let id = TopicPartition(topic: "t", partition: 0)
         let results = try cluster.perform { _ in await writer.write(markers[1], to: [id]) }
         #expect(results[id] == .notLeaderOrFollower)
