@@ -91,19 +91,3 @@ package struct BrokerListeners: Sendable, Equatable {
         }
     }
 }
-
-extension MetadataController {
-    mutating func register(_ given: BrokerListeners) throws(MetadataError) -> Decision<Void> {
-        guard decided.featureLevel >= .level2 else {
-            throw .init(
-                .invalidRequest,
-                "a named listener",
-                needs: .level2,
-                at: decided.featureLevel
-            )
-        }
-        let known = try registered(given.id, epoch: given.epoch)
-        let isNew = known.registeredListeners != given.listeners
-        return decide(isNew ? [.brokerListeners(given)] : [], ())
-    }
-}

@@ -56,7 +56,7 @@ enum DeadLetterAuthors {
         of group: String,
         after changes: [(key: String, change: MetadataController.ConfigChange)],
         leadingTo configs: [String: String],
-        by origin: MetadataController.Origin,
+        by origin: MetadataDraft.Origin,
         in image: MetadataImage
     ) -> [MetadataRecord] {
         guard image.featureLevel >= .level4 else { return [] }
@@ -76,7 +76,7 @@ enum DeadLetterAuthors {
         }
     }
 
-    private static func value(for origin: MetadataController.Origin) -> String? {
+    private static func value(for origin: MetadataDraft.Origin) -> String? {
         guard let host = origin.host, let principal = origin.principal else { return nil }
         let value = "\(host) \(principal)"
         return value.utf8.count <= maxValueBytes ? value : nil

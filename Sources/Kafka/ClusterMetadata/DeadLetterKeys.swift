@@ -39,7 +39,7 @@ package enum DeadLetterKeys {
         let subject =
             "\(GroupConfigurationKey.deadLetterTopic.definition.name) is \(topic.quotedInput)"
         do {
-            try MetadataController.checkName(topic)
+            try TopicName.check(topic)
         } catch {
             throw .init(.invalidConfig, "\(subject); \(error.message)")
         }

@@ -54,7 +54,7 @@ package struct RecoveryState: Sendable {
 
     package var lacksReplicas: Bool { !factors.isEmpty }
 
-    fileprivate var sortedFactors: [(key: KafkaUUID, value: UInt16)] {
+    var sortedFactors: [(key: KafkaUUID, value: UInt16)] {
         factors.sorted { ($0.key.high, $0.key.low) < ($1.key.high, $1.key.low) }
     }
 
@@ -76,66 +76,5 @@ package struct RecoveryState: Sendable {
             (heldPoints, awaitsHeldPoint) = (points, awaitsAnother)
         case .schemasElection(let epoch): schemasElection = epoch
         }
-    }
-}
-
-extension MetadataController {
-    /// Partitions that are copied at a time, and topics that are marked as done at a time.
-    private static let maxRecoveryMoves = 64
-
-    /// Only the first call after a recovery takes effect.
-    package mutating func holdPoints(_ points: [String]) -> Decision<MetadataResult> {
-        let state = decided.recovery
-        let record = RecoveryRecord.heldPoints(state.heldPoints + points, awaitsAnother: false)
-        return decide(state.awaitsHeldPoint ? [.recovery(record)] : [], .outcomes([]))
-    }
-
-    /// Adds replicas to the partitions that a recovery has left with too few, as far as there are nodes.
-    package mutating func restoreReplicationFactors() -> Decision<MetadataResult> {
-        let nodes = decided.brokers.filter { $0.isUsable && !$0.isDraining }
-        var records: [MetadataRecord] = []
-        var left = Self.maxRecoveryMoves
-        for (topicID, factor) in decided.recovery.sortedFactors where left > 0 {
-            let goal = min(Int(factor), nodes.count)
-            // A second voter alone would only add a node whose failure stops the partition.
-            guard goal >= min(Int(factor), 3) else { continue }
-            var isDone = true
-            for partition in decided.storedTopic(topicID)?.partitions ?? PartitionList() {
-                let old = partition.assignment
-                let isLost = old.renewing.count == old.replicas.count
-                guard !isLost, old.isMoving || old.replicas.count < factor else { continue }
-                isDone = false
-                guard left > 0, old.isMoving || old.replicas.count < goal else { continue }
-                left -= 1
-                guard !old.isMoving else { continue }
-                let new = old.retargeted(extend(old.replicas, to: goal, from: nodes))
-                records += decide([.assignment(groupID: partition.groupID, new)], ()).records
-            }
-            guard isDone else { continue }
-            left -= 1
-            records += decide([.recovery(.replicationFactor(topicID: topicID, 0))], ()).records
-        }
-        return Decision(records: records, result: .outcomes([]))
-    }
-
-    /// Prefers racks with few of the replicas, and then nodes with few replicas.
-    func extend(
-        _ replicas: [Int32],
-        to count: Int,
-        from nodes: [MetadataImage.Broker]
-    ) -> [Int32] {
-        var replicas = replicas
-        func cost(_ node: MetadataImage.Broker) -> (Int, Int) {
-            let sameRack = replicas.count {
-                node.rack != nil && decided.broker($0)?.rack == node.rack
-            }
-            return (sameRack, decided.loads[node.id]?.replicas ?? 0)
-        }
-        while replicas.count < count,
-            let best = nodes.filter({ !replicas.contains($0.id) }).min(by: { cost($0) < cost($1) })
-        {
-            replicas.append(best.id)
-        }
-        return replicas
     }
 }

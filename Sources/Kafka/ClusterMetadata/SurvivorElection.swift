@@ -54,56 +54,6 @@ extension MetadataImage {
     }
 }
 
-extension MetadataController {
-    mutating func handle(_ command: SurvivorCommand) throws(MetadataError) -> Decision<Void> {
-        try decided.checkCanElectSurvivors()
-        let unchanged = Decision(records: [], result: ())
-        switch command {
-        case .elect(let groupID, let node, let epoch, let revision, let isUnclean):
-            var next = try assignment(ofGroup: groupID)
-            if next.election?.survivor == node, next.election?.epoch == epoch { return unchanged }
-            guard next.revision == revision, next.isHosted(on: node),
-                decided.broker(node)?.isFenced == false, epoch > next.election?.epoch ?? 0
-            else {
-                throw .init(
-                    .invalidRequest,
-                    "the replicas have changed since node \(node) was chosen; try again"
-                )
-            }
-            (next.renewing, next.rejoining) = (next.replicas.filter { $0 != node }, [])
-            next.election = SurvivorElection(
-                survivor: node,
-                epoch: epoch,
-                stage: isUnclean ? .pendingUnclean : .pending,
-                stale: Set(next.renewing + (next.election?.stale ?? [])).sorted()
-            )
-            next.revision &+= 1
-            let losesSchemas =
-                isUnclean && decided.featureLevel >= .level4
-                && decided.topic(SchemasTopic.name)?.partitions.first?.groupID == groupID
-            let loss: [MetadataRecord] =
-                losesSchemas ? [.recovery(.schemasElection(epoch: epoch))] : []
-            return decide(loss + [.assignment(groupID: groupID, next)], ())
-        case .discarded(let groupID, let node, let epoch):
-            var next = try assignment(ofGroup: groupID)
-            guard var election = next.election, !election.isPending, election.epoch == epoch,
-                election.stale.contains(node)
-            else { return unchanged }
-            election.stale.removeAll { $0 == node }
-            next.election = election.stale.isEmpty ? nil : election
-            next.revision &+= 1
-            return decide([.assignment(groupID: groupID, next)], ())
-        }
-    }
-
-    private func assignment(ofGroup groupID: UInt64) throws(MetadataError) -> ReplicaAssignment {
-        guard let partition = decided.partition(ofGroup: groupID) else {
-            throw .init(.unknownTopicOrPartition, "no partition has group \(groupID)")
-        }
-        return partition.assignment
-    }
-}
-
 /// Layout: survivor i32, epoch i32, stage u8, the stale brokers.
 extension SurvivorElection {
     func write(to writer: inout ByteWriter) {

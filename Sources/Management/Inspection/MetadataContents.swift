@@ -70,7 +70,7 @@ struct MetadataContents {
             let topicID = try PartitionInspection.storedTopicID(in: directory)
             guard id.topic != DirectoryLayout.metadataPartition.topic,
                 id.partition < Self.maxAdoptedPartitions,
-                (try? MetadataController.checkName(Self.firstName(of: id.topic))) != nil,
+                (try? TopicName.check(Self.firstName(of: id.topic))) != nil,
                 !image.removedTopics.contains(where: { $0 == topicID })
             else { continue }
             byTopic[id.topic, default: []].append((id.partition, topicID))

@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test mutating func `a fence for an earlier registration does not hold the next one`() {
-        let fence = cluster.controller.brokerTimedOut(2).records
+        let fence = cluster.controller.decide { BrokerManager.fence(2, in: &$0) }.records
         #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
         var image = cluster.image
         for record in fence { image.replay(record) }
@@ -135,7 +135,9 @@ import Testing
 
     @Test mutating func `a standalone broker becomes one of a cluster`() {
         var alone = Cluster(brokers: nil)
-        let decision = alone.controller.registerBroker(host: "h", port: 1, rack: nil)
+        let decision = alone.controller.decide {
+            $0.add([.broker(id: 1, host: "h", port: 1, rack: nil)])
+        }
         #expect(decision.records.count == 1 && alone.image.broker(1)?.epoch == 0)
         let result = alone.run(
             .registerBroker(Cluster.broker(1), clusterID: Cluster.clusterID)

@@ -76,7 +76,7 @@ import Testing
 
     @Test mutating func `the broker's own topics are kept whole, and none can change it`() throws {
         let name = "__consumer_offsets"
-        let topic = MetadataController.NewTopic(
+        let topic = NewTopic(
             name: name,
             configs: [("retention.bytes", "-1"), ("retention.ms", "-1")]
         )

@@ -26,11 +26,13 @@ import Testing
                 kafka: BrokerEndpoint(host: "node\(id)", port: 9092),
                 raft: BrokerEndpoint(host: "node\(id)", port: 5001)
             )
-            _ = try controller.register(registration, clusterID: "")
+            _ = try controller.decide { (draft) throws(MetadataError) in
+                try BrokerManager.register(registration, clusterID: "", in: &draft)
+            }
         }
 
         mutating func finalize() -> [MetadataRecord] {
-            controller.finalizeFeatureLevel(running: running).records
+            controller.decide { FeatureManager.finalizeLevel(running: running, in: &$0) }.records
         }
     }
 

@@ -48,8 +48,13 @@ import Testing
         cluster.hear(2)
         #expect(set(4, .leaving, in: &cluster) && !set(4, .active, in: &cluster))
         let joint = GroupMembers(voters: [1, 2, 3], outgoing: [1, 2, 3, 4])
-        #expect(cluster.controller.finishRemovals(members: joint).records.isEmpty)
-        _ = cluster.controller.finishRemovals(members: GroupMembers(voters: [1, 2, 3]))
+        let early = cluster.controller.decide {
+            BrokerManager.finishRemovals(members: joint, in: &$0)
+        }
+        #expect(early.records.isEmpty)
+        _ = cluster.controller.decide {
+            BrokerManager.finishRemovals(members: GroupMembers(voters: [1, 2, 3]), in: &$0)
+        }
 
         let records = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         let image = try MetadataImage(log: records)

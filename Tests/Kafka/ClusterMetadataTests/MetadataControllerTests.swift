@@ -4,8 +4,6 @@ import KafkaProtocol
 import Testing
 
 @Suite struct MetadataControllerTests {
-    typealias NewTopic = MetadataController.NewTopic
-
     private var controller = MetadataController(
         settings: .init(nodeID: 1, defaultPartitions: 3, maxPartitions: 10),
         committed: MetadataImage()
@@ -212,15 +210,9 @@ import Testing
     // MARK: Producer ids and brokers
 
     @Test mutating func `producer ids are set aside once`() {
-        #expect(controller.reserveProducerIDs(1_000).result == 0..<1_000)
-        let second = controller.reserveProducerIDs(10)
+        let first = controller.decide { ProducerIDManager.reserve(1_000, in: &$0) }
+        #expect(first.result == 0..<1_000)
+        let second = controller.decide { ProducerIDManager.reserve(10, in: &$0) }
         #expect(second.result == 1_000..<1_010 && second.records == [.producerIDs(next: 1_010)])
-    }
-
-    @Test mutating func `a broker that has not changed registers without a record`() {
-        let record = MetadataRecord.broker(id: 1, host: "h", port: 9092, rack: nil)
-        #expect(controller.registerBroker(host: "h", port: 9092, rack: nil).records == [record])
-        #expect(controller.registerBroker(host: "h", port: 9092, rack: nil).records.isEmpty)
-        #expect(controller.registerBroker(host: "h", port: 9093, rack: nil).records.count == 1)
     }
 }

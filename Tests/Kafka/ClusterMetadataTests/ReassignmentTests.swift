@@ -39,7 +39,12 @@ import Testing
         var controller = MetadataController(settings: .init(nodeID: 1), committed: cluster.image)
         let key = TopicConfigurationKey.minInSyncReplicas
         _ = try controller.alterTopicConfigs("t", [(key, .set("3"))], validateOnly: false)
-        _ = try controller.reassign("t", 0, to: [1, 2])
+        _ = try controller.decide {
+            try ReplicationManager.reassign(
+                .init(topic: "t", partition: 0, replicas: [1, 2]),
+                in: &$0
+            )
+        }
         #expect(controller.decided.topic("t")?.partitions[0].assignment.target == [1, 2])
     }
 

@@ -26,7 +26,7 @@ import Testing
 
         /// The refusal's message; empty if there is none.
         mutating func create(_ name: String, _ configs: [String: String]) -> String {
-            let topic = MetadataController.NewTopic(name: name, configs: configs.map { ($0, $1) })
+            let topic = NewTopic(name: name, configs: configs.map { ($0, $1) })
             let id = KafkaUUID(high: 1, low: UInt64(controller.decided.topicCount + 1))
             do { _ = try controller.createTopic(topic, id: id) } catch { return error.message }
             return ""

@@ -55,7 +55,7 @@ package struct ClusterLink: Sendable, Equatable {
 
     /// Checks the name of a link or a credentials file, which can then be neither a path nor hidden.
     package static func checkName(_ name: String, of subject: String) throws(MetadataError) {
-        let isPlain = (try? MetadataController.checkName(name)) != nil
+        let isPlain = (try? TopicName.check(name)) != nil
         guard isPlain, name.utf8.count <= maxNameBytes, name.first != ".", name.first != "-" else {
             throw .init(
                 .invalidRequest,

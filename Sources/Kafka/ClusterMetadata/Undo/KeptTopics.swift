@@ -35,29 +35,3 @@ extension MetadataImage {
         keptTopics.reduce(0) { $0 + $1.partitions.count { $0.replicas.contains(node) } }
     }
 }
-
-extension MetadataController {
-    private static let maxKeptMoves = 64
-
-    /// Reassigns kept partitions off the draining nodes, since no client can see or move them.
-    ///
-    /// A partition gets fewer replicas if too few nodes stay.
-    package mutating func moveKeptReplicas() -> Decision<MetadataResult> {
-        let staying = decided.brokers.filter { !$0.isDraining }
-        let partitions = decided.keptTopics.flatMap(\.partitions)
-        var left = Self.maxKeptMoves - partitions.count { $0.assignment.isReassigning }
-        var records: [MetadataRecord] = []
-        for partition in partitions {
-            let old = partition.assignment
-            let rest = old.target.filter { decided.broker($0)?.isDraining != true }
-            guard rest.count < old.target.count, left > 0 || old.isReassigning else { continue }
-            let goal = min(old.target.count, staying.count)
-            let target = extend(rest, to: goal, from: staying.filter(\.isUsable))
-            guard target.count >= max(goal, 1) else { continue }
-            if !old.isReassigning { left -= 1 }
-            let move = MetadataRecord.assignment(groupID: partition.groupID, old.retargeted(target))
-            records += decide([move], ()).records
-        }
-        return Decision(records: records, result: .outcomes([]))
-    }
-}

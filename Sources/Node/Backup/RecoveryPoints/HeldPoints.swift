@@ -21,7 +21,11 @@ struct HeldPoints {
         if recovery.awaitsHeldPoint {
             let last = try await PointPlan(in: sources.bucket, keeping: 2, restoredFrom: origin)
                 .predecessors
-            _ = await metadata.decide { $0.holdPoints(last.suffix(1).map(\.description)) }
+            _ = await metadata.decide { controller in
+                controller.maintain {
+                    BucketManager.holdPoints(last.suffix(1).map(\.description), in: &$0)
+                }
+            }
             recovery = try await metadata.linearizableImage().recovery
         }
         guard !recovery.awaitsHeldPoint else {

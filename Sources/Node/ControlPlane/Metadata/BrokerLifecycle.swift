@@ -84,17 +84,3 @@ package struct BrokerLifecycle: MetadataObserver {
         }
     }
 }
-
-extension MetadataController {
-    /// A node that registers under another address finds its former life gone, unless that is heard:
-    /// after a crash of the whole cluster nobody was there to say so.
-    mutating func endPredecessor(
-        of new: BrokerRegistration,
-        livePeers: [Int32: UInt64]
-    ) -> [MetadataRecord] {
-        guard let known = decided.broker(new.id), known.registration.raft != new.raft,
-            !BrokerWatch.isResponsive(known, livePeers)
-        else { return [] }
-        return brokerTimedOut(new.id).records
-    }
-}

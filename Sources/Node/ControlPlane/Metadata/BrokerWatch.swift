@@ -75,24 +75,25 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
             return broker.isFenced && manager.peers.isLinked(ReplicaID(node: broker.id))
         }
         if metadata.image.brokers.contains(where: hasNews) {
-            await metadata.commitIfLeading { [self] controller in
-                controller.decided.brokers.filter(hasNews).flatMap { broker in
-                    guard broker.isFenced else {
-                        return controller.brokerTimedOut(broker.id).records
+            await metadata.commitIfLeading { [self] draft in
+                for broker in draft.image.brokers.filter(hasNews) {
+                    if broker.isFenced {
+                        let running =
+                            broker.id == nodeID ? incarnation : broker.registration.incarnation
+                        BrokerManager.unfence(broker.id, incarnation: running, in: &draft)
+                    } else {
+                        BrokerManager.fence(broker.id, in: &draft)
                     }
-                    let lifetime =
-                        broker.id == nodeID ? incarnation : broker.registration.incarnation
-                    return controller.brokerIsBack(broker.id, incarnation: lifetime).records
                 }
             }
         }
         await voters.reconcile(in: metadata)
         await voters.finishRemovals(in: metadata)
         if metadata.image.recovery.lacksReplicas {
-            _ = await metadata.decide { $0.restoreReplicationFactors() }
+            _ = await metadata.decide { $0.maintain(ReplicaMover.restoreReplicationFactors) }
         }
         if metadata.image.brokers.contains(where: \.isDraining) {
-            _ = await metadata.decide { $0.moveKeptReplicas() }
+            _ = await metadata.decide { $0.maintain(ReplicaMover.moveKeptReplicas) }
         }
         await FeatureFinalization.finalizeIfDue(in: metadata)
         if planned == reign { schedule() }

@@ -11,32 +11,54 @@ enum FeatureFinalization {
         let running = metadata.runningNodes
         guard metadata.pipeline.decided.dueFeatureLevel(running: running) != nil else { return }
         _ = await metadata.decide { controller in
-            var records = controller.finalizeFeatureLevel(running: running).records
-            records += controller.identifyCluster(isNew: false)
-            return Decision(records: records, result: .outcomes([]))
+            controller.maintain { finalize(running: running, isNewCluster: false, in: &$0) }
         }
     }
-}
 
-extension MetadataController {
     /// Registers a node and, in the same batch, finalizes the level that this makes possible.
     ///
     /// So a new cluster and a standalone node are at the newest level before they serve clients.
-    mutating func handleRegistration(
-        _ command: MetadataCommand,
-        of broker: BrokerRegistration,
-        running: [Int32: UInt64]
+    static func register(
+        _ broker: BrokerRegistration,
+        by command: MetadataCommand,
+        running: [Int32: UInt64],
+        with controller: inout MetadataController
     ) -> Decision<MetadataResult> {
         var running = running
-        let isNew = decided.brokers.isEmpty
+        let isNew = controller.decided.brokers.isEmpty
         // The first node of a cluster may register before its first heartbeat arrives.
         if isNew, running[broker.id] == nil {
             running[broker.id] = broker.incarnation.low
         }
-        let ended = endPredecessor(of: broker, livePeers: running)
-        var decision = handle(command)
-        decision.records = ended + decision.records + finalizeFeatureLevel(running: running).records
-        decision.records += identifyCluster(isNew: isNew)
+        let fenced = controller.decide { fencePredecessor(of: broker, running: running, in: &$0) }
+        var decision = controller.handle(command)
+        let finalized = controller.decide {
+            finalize(running: running, isNewCluster: isNew, in: &$0)
+        }
+        decision.records = fenced.records + decision.records + finalized.records
         return decision
+    }
+
+    private static func finalize(
+        running: [Int32: UInt64],
+        isNewCluster: Bool,
+        in draft: inout MetadataDraft
+    ) {
+        FeatureManager.finalizeLevel(running: running, in: &draft)
+        FeatureManager.identifyCluster(isNew: isNewCluster, in: &draft)
+    }
+
+    /// Fences the earlier incarnation of a node that has a new address, unless it still sends heartbeats.
+    ///
+    /// After a crash of the whole cluster, no leader was running that could have fenced it.
+    private static func fencePredecessor(
+        of new: BrokerRegistration,
+        running: [Int32: UInt64],
+        in draft: inout MetadataDraft
+    ) {
+        guard let known = draft.image.broker(new.id), known.registration.raft != new.raft,
+            !BrokerWatch.isResponsive(known, running)
+        else { return }
+        BrokerManager.fence(new.id, in: &draft)
     }
 }

@@ -446,7 +446,12 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             guard case .registerBroker(let broker, _) = command.request else {
                 return controller.handle(command, at: now)
             }
-            return controller.handleRegistration(command, of: broker, running: running)
+            return FeatureFinalization.register(
+                broker,
+                by: command,
+                running: running,
+                with: &controller
+            )
         }
     }
 
@@ -499,9 +504,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     /// Commits records that the leader decides on its own; does nothing on another node.
-    func commitIfLeading(_ body: @Sendable (inout MetadataController) -> [MetadataRecord]) async {
+    func commitIfLeading(_ body: @Sendable (inout MetadataDraft) -> Void) async {
         guard pipeline.isLeading else { return }
-        _ = await decide { Decision(records: body(&$0), result: .outcomes([])) }
+        _ = await decide { $0.maintain(body) }
     }
 
     private func respond(

@@ -30,7 +30,7 @@ struct MetadataVoters: Sendable {
             replica.settleMembership()
         else { return }
         let members = GroupMembers(replica.info.membership)
-        await metadata.commitIfLeading { $0.finishRemovals(members: members).records }
+        await metadata.commitIfLeading { BrokerManager.finishRemovals(members: members, in: &$0) }
     }
 
     /// A leader does not vote itself out.

@@ -71,15 +71,16 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         _ asked: [MetadataCommand.PartitionReassignment],
         for client: ClientIdentity
     ) async throws(MetadataError) -> [MetadataResult.Outcome] {
-        let current = MetadataController(
-            settings: .init(nodeID: cache.nodeID),
-            committed: try await metadata.linearizableImage()
-        )
+        let image = try await metadata.linearizableImage()
         var refusals: [MetadataResult.Outcome?] = []
         var passed: [MetadataCommand.PartitionReassignment] = []
         for reassignment in asked {
             do {
-                try current.checkKeepsReplicationFactor(reassignment)
+                try ReplicationManager.checkKeepsReplicationFactor(
+                    reassignment,
+                    in: image,
+                    nodeID: cache.nodeID
+                )
                 passed.append(reassignment)
                 refusals.append(nil)
             } catch {

@@ -178,7 +178,7 @@ struct DescribeConfigsHandler: RequestHandler {
         _ name: String,
         _ image: MetadataImage
     ) throws(MetadataError) -> [DescribedKey] {
-        try MetadataController.checkName(name)
+        try TopicName.check(name)
         guard let topic = image.topic(name) else {
             throw .init(.unknownTopicOrPartition, "topic '\(name)' does not exist")
         }

@@ -67,7 +67,7 @@ final class StreamsTopicCreations: Sendable {
     private func create(_ topics: [Topic], for context: RequestContext) async -> String? {
         var quota = MutationQuota(quotas, for: context, strictVersion: 0)
         for topic in topics {
-            let new = MetadataController.NewTopic(
+            let new = NewTopic(
                 name: topic.name,
                 partitions: topic.partitions,
                 replicationFactor: topic.replicationFactor == 0 ? -1 : topic.replicationFactor,

@@ -87,7 +87,7 @@ struct CreateTopicsHandler: RequestHandler {
         else {
             throw .init(.invalidReplicaAssignment, "assignments must name partitions 0, 1, 2, …")
         }
-        let topic = MetadataController.NewTopic(
+        let topic = NewTopic(
             name: asked.name,
             partitions: asked.numPartitions,
             replicationFactor: asked.replicationFactor,

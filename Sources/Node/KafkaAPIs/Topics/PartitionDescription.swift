@@ -38,7 +38,7 @@ struct PartitionDescription {
     static func error(ofMissingTopic name: String) -> ErrorCode {
         do {
             // Clients wait for an unknown topic, in vain if there can be none of the name.
-            try MetadataController.checkName(name)
+            try TopicName.check(name)
             return .unknownTopicOrPartition
         } catch {
             return error.code

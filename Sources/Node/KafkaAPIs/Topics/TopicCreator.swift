@@ -24,7 +24,7 @@ package final class TopicCreator: Sendable {
         _ name: String,
         for client: ClientIdentity? = nil
     ) async throws(MetadataError) {
-        var topic = MetadataController.NewTopic(name: name)
+        var topic = NewTopic(name: name)
         if let partitions = coordinatorPartitions(of: name) {
             topic.partitions = partitions
             topic.configs = [
@@ -46,7 +46,7 @@ package final class TopicCreator: Sendable {
     }
 
     /// A coordinator's log does not follow a low default: the clients of every topic depend on it.
-    private func replicationFactor(of topic: MetadataController.NewTopic) -> Int16 {
+    private func replicationFactor(of topic: NewTopic) -> Int16 {
         guard let own = InternalTopic(rawValue: topic.name), topic.replicationFactor == -1,
             topic.assignments.isEmpty
         else { return topic.replicationFactor }
@@ -58,7 +58,7 @@ package final class TopicCreator: Sendable {
 
     /// The topic that was made; with `validateOnly`, what would have been.
     func create(
-        _ topic: MetadataController.NewTopic,
+        _ topic: NewTopic,
         validateOnly: Bool = false,
         for client: ClientIdentity?
     ) async throws(MetadataError) -> MetadataResult.TopicOutcome {

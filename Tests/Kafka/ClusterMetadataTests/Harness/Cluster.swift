@@ -72,7 +72,7 @@ struct Cluster {
 
     @discardableResult
     mutating func silence(_ id: Int32) -> Int {
-        let decision = controller.brokerTimedOut(id)
+        let decision = controller.decide { BrokerManager.fence(id, in: &$0) }
         log += decision.records
         return decision.records.count
     }
@@ -80,7 +80,9 @@ struct Cluster {
     @discardableResult
     mutating func hear(_ id: Int32, run: UInt64 = 0) -> Int {
         let incarnation = Self.broker(id, run: run).incarnation
-        let decision = controller.brokerIsBack(id, incarnation: incarnation)
+        let decision = controller.decide {
+            BrokerManager.unfence(id, incarnation: incarnation, in: &$0)
+        }
         log += decision.records
         return decision.records.count
     }

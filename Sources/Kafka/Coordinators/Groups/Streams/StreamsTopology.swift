@@ -135,7 +135,7 @@ extension StreamsTopology {
                 throw invalid("\(name) uses \(topic), which belongs to the broker")
             }
             do {
-                try MetadataController.checkName(topic)
+                try TopicName.check(topic)
             } catch {
                 throw invalid("\(name) has a topic with a wrong name; \(error.message)")
             }

@@ -5,23 +5,41 @@ import KafkaWire
 import Platform
 #endif
 
-/// When the feature level rises, and which nodes it keeps out.
-extension MetadataController {
+/// Raises the feature level, and refuses the nodes that do not support it.
+package enum FeatureManager {
     /// Raises the feature level if a higher one is due; see `MetadataImage.dueFeatureLevel`.
-    package mutating func finalizeFeatureLevel(running: [Int32: UInt64]) -> Decision<Void> {
-        decide(decided.dueFeatureLevel(running: running).map { [.featureLevel($0)] } ?? [], ())
+    package static func finalizeLevel(running: [Int32: UInt64], in draft: inout MetadataDraft) {
+        guard let level = draft.image.dueFeatureLevel(running: running) else { return }
+        draft.add([.featureLevel(level)])
     }
 
-    /// Refuses a node that cannot read what the cluster writes, or that others could not talk to.
+    /// Gives the cluster the proposed identity, if it has none and the feature level allows one.
     ///
-    /// Release 0.1.0 ends on this error code and prints the message.
-    func checkFeatureLevel(of broker: BrokerRegistration) throws(MetadataError) {
-        let (supported, finalized) = (broker.supportedLevel, decided.featureLevel)
+    /// Only a cluster that no client can have seen yet (`isNew`) changes the id that clients see.
+    package static func identifyCluster(isNew: Bool, in draft: inout MetadataDraft) {
+        guard draft.image.featureLevel >= .level3, draft.image.identity == nil,
+            let proposed = draft.settings.proposedIdentity
+        else { return }
+        let identity = ClusterIdentity(
+            uuid: proposed.uuid,
+            isShownToClients: isNew && proposed.isShownToClients
+        )
+        draft.add([.clusterIdentity(identity)])
+    }
+
+    /// Refuses a node that cannot read the cluster's formats, or that another node cannot address.
+    ///
+    /// Release 0.1.0 exits on this error code and prints the message.
+    static func checkSupport(
+        of broker: BrokerRegistration,
+        in image: MetadataImage
+    ) throws(MetadataError) {
+        let (supported, finalized) = (broker.supportedLevel, image.featureLevel)
         guard supported >= finalized else {
             throw .init(.invalidRegistration, finalized.refusal(of: broker.id, supports: supported))
         }
         // Release 0.1.0 has no Raft id for node 0.
-        let others = decided.brokers.map(\.registration).filter { $0.id != broker.id }
+        let others = image.brokers.map(\.registration).filter { $0.id != broker.id }
         guard ([broker] + others).contains(where: { $0.id == 0 }) else { return }
         if let old = ([broker] + others).first(where: { $0.supportedLevel < .level2 }) {
             throw .init(
@@ -35,11 +53,17 @@ extension MetadataController {
 }
 
 extension MetadataImage {
+    /// Throws `INVALID_REQUEST`, naming `subject`, unless `level` is finalized.
+    func require(_ level: FeatureLevel, for subject: String) throws(MetadataError) {
+        guard featureLevel < level else { return }
+        throw .init(.invalidRequest, subject, needs: level, at: featureLevel)
+    }
+
     /// The highest level that every node supports, if that is above the finalized one.
     ///
     /// `running` has the incarnation of the leader and of each node whose heartbeats arrive,
-    /// registered or not. A registered node that is not among them holds the level back: it may be
-    /// on its way back to an older release.
+    /// registered or not. A registered node that is not among them holds the level back, because it
+    /// may be in the middle of a rollback to an older release.
     package func dueFeatureLevel(running: [Int32: UInt64]) -> FeatureLevel? {
         let levels = running.values.map { NodeIncarnation.supportedLevel(of: $0) }
         #if CHRONIK_PLANT

@@ -1,0 +1,37 @@
+/// A partition as a Metadata response describes it.
+package struct ClientPartitionView: Sendable, Equatable {
+    /// -1 if there is no leader, or its broker is fenced.
+    package let leader: Int32
+    package let leaderEpoch: Int32
+    package let replicas: [Int32]
+    /// The in-sync replicas that the leader reported last, without the offline ones.
+    package let inSync: [Int32]
+    /// Replicas whose brokers are fenced or unregistered.
+    package let offline: [Int32]
+}
+
+extension MetadataImage {
+    /// The view never sends a client to a fenced broker.
+    package func clientView(of partition: Partition) -> ClientPartitionView {
+        let leadership = partition.leadership
+        let isAway = { (id: Int32) in self.broker(id).map(\.isFenced) ?? true }
+        let offline = partition.replicas.filter(isAway)
+        let hasLeader = leadership.leader >= 0 && !isAway(leadership.leader)
+        return ClientPartitionView(
+            leader: hasLeader ? leadership.leader : -1,
+            leaderEpoch: leadership.epoch,
+            replicas: partition.replicas,
+            inSync: leadership.inSync.filter {
+                partition.replicas.contains($0) && !offline.contains($0)
+            },
+            offline: offline
+        )
+    }
+
+    /// Whether the partition has had no leader yet, and enough of its replicas are up to elect one.
+    package func expectsFirstLeader(of partition: Partition) -> Bool {
+        guard partition.leadership.leader < 0 else { return false }
+        let voters = partition.firstReplicas
+        return voters.count { broker($0)?.isFenced == false } > voters.count / 2
+    }
+}

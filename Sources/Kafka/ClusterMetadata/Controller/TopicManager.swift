@@ -1,0 +1,316 @@
+import KafkaProtocol
+import KafkaWire
+
+/// A topic to create; -1 stands for the broker's default.
+package struct NewTopic: Sendable {
+    package var name: String
+    package var partitions: Int32
+    package var replicationFactor: Int16
+    /// The brokers of each partition, in place of the two numbers.
+    package var assignments: [[Int32]]
+    package var configs: [(key: String, value: String?)]
+
+    package init(
+        name: String,
+        partitions: Int32 = -1,
+        replicationFactor: Int16 = -1,
+        assignments: [[Int32]] = [],
+        configs: [(key: String, value: String?)] = []
+    ) {
+        self.name = name
+        self.partitions = partitions
+        self.replicationFactor = replicationFactor
+        self.assignments = assignments
+        self.configs = configs
+    }
+}
+
+/// Creates and deletes topics, and adds partitions to them.
+package enum TopicManager {
+    // MARK: Creation
+
+    static func create(
+        _ asked: MetadataCommand.TopicCreation,
+        validateOnly: Bool,
+        in draft: inout MetadataDraft
+    ) -> MetadataResult.TopicOutcome {
+        let topic = NewTopic(
+            name: asked.name,
+            partitions: asked.partitions,
+            replicationFactor: asked.replicationFactor,
+            assignments: asked.assignments,
+            configs: asked.configs.map { ($0.key, $0.value) }
+        )
+        do {
+            let made = try create(topic, id: asked.id, validateOnly: validateOnly, in: &draft)
+            return .init(
+                .done,
+                id: validateOnly ? .zero : made.id,
+                partitions: Int32(made.partitions.count),
+                replicationFactor: Int16(clamping: made.partitions.first?.replicas.count ?? 1)
+            )
+        } catch {
+            return .init(error.outcome)
+        }
+    }
+
+    /// Returns the topic as it is created, or with `validateOnly` as it would be.
+    @discardableResult
+    package static func create(
+        _ topic: NewTopic,
+        id: KafkaUUID,
+        validateOnly: Bool = false,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) -> MetadataImage.Topic {
+        let image = draft.image
+        try TopicName.check(topic.name)
+        // Kafka's metrics do not distinguish dots from underscores, so Kafka refuses such a pair.
+        if let other = image.topicConfusable(with: topic.name) {
+            throw .init(
+                .invalidTopicException,
+                "the name '\(topic.name)' differs from '\(other)' only in '.' and '_'"
+            )
+        }
+        if let existing = image.topic(topic.name) {
+            // A retry of a request whose response was lost.
+            if existing.id == id && !validateOnly { return existing }
+            throw .init(.topicAlreadyExists, "topic '\(topic.name)' already exists")
+        }
+        try image.checkNotReserved(topic.name)
+        guard image.storedNames[id] == nil, !image.removedTopics.contains(id) else {
+            throw .init(.unknownTopicId, "the id \(id) belongs to a topic that has been deleted")
+        }
+        let configs = try ConfigurationValidator(draft).overrides(
+            of: topic.name,
+            from: topic.configs
+        )
+        let placement = try placement(of: topic, seed: id.low, in: draft)
+        var fork = draft.fork()
+        try ActManager.freePartitions(placement.count, in: &fork)
+        fork.add(
+            [fork.image.topicRecord(id: id, name: topic.name, directoryFor: topic.name)]
+                + image.partitionRecords(placement, of: id, from: 0)
+                + configs.keys.sorted().map {
+                    .topicConfig(topicID: id, key: $0, value: configs[$0])
+                }
+        )
+        guard let made = fork.image.topic(topic.name) else {
+            preconditionFailure("the records of '\(topic.name)' do not make it")
+        }
+        if !validateOnly { draft.merge(fork) }
+        return made
+    }
+
+    private static func placement(
+        of topic: NewTopic,
+        seed: UInt64,
+        in draft: MetadataDraft
+    ) throws(MetadataError) -> [[Int32]] {
+        let settings = draft.settings
+        if !topic.assignments.isEmpty {
+            guard topic.partitions == -1 && topic.replicationFactor == -1 else {
+                throw .init(
+                    .invalidRequest,
+                    "give either assignments or a number of partitions and replicas, not both"
+                )
+            }
+            for replicas in topic.assignments {
+                try checkInitialVoters(replicas, count: topic.assignments[0].count, in: draft)
+            }
+            return topic.assignments
+        }
+        guard topic.replicationFactor == -1 || topic.replicationFactor > 0 else {
+            throw .init(
+                .invalidReplicationFactor,
+                "the replication factor is \(topic.replicationFactor); expected at least 1, or -1"
+                    + " for the default"
+            )
+        }
+        let count = topic.partitions == -1 ? settings.defaultPartitions : topic.partitions
+        guard count > 0 else {
+            throw .init(.invalidPartitions, "a topic has at least one partition, not \(count)")
+        }
+        guard Int(count) <= settings.maxPartitions else {
+            throw .init(
+                .invalidPartitions,
+                "\(count) partitions; the limit is \(settings.maxPartitions)"
+            )
+        }
+        let replicationFactor =
+            topic.replicationFactor == -1
+            ? settings.defaultReplicationFactor : topic.replicationFactor
+        var placement = try ReplicaPlacement(
+            of: Int(replicationFactor),
+            beside: PartitionList(),
+            in: draft.image,
+            nodeID: settings.nodeID,
+            seed: seed
+        )
+        return (0..<count).map { placement.next(index: $0) }
+    }
+
+    /// Checks the replicas that a request names for a new partition, of which there must be `count`.
+    private static func checkInitialVoters(
+        _ replicas: [Int32],
+        count: Int,
+        in draft: MetadataDraft
+    ) throws(MetadataError) {
+        try draft.image.checkReplicas(replicas, nodeID: draft.settings.nodeID)
+        try draft.image.checkNotDraining(replicas)
+        guard replicas.count == count else {
+            throw .init(
+                .invalidReplicaAssignment,
+                "replicas \(replicas): the topic's other partitions have \(count)"
+            )
+        }
+        guard replicas.contains(where: { draft.image.broker($0)?.isUsable ?? true }) else {
+            throw .init(
+                .invalidReplicaAssignment,
+                "replicas \(replicas): all are down or stopping; name a broker that is up"
+            )
+        }
+    }
+
+    // MARK: Deletion
+
+    static func delete(
+        _ id: KafkaUUID,
+        isRetry: Bool,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        guard let topic = draft.image.topic(id) else {
+            let wasDeleted =
+                draft.image.removedTopics.contains(id) || draft.image.storedTopic(id) != nil
+            if isRetry && wasDeleted { return }
+            throw .init(.unknownTopicId, "there is no topic with the id \(id)")
+        }
+        try delete(topic, in: &draft)
+    }
+
+    package static func delete(
+        _ topic: MetadataImage.Topic,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        guard !draft.image.policies.cluster.has(.noTopicDeletion) else {
+            throw .topicDeletionDisabled
+        }
+        guard let topic = draft.image.topic(topic.id) else {
+            throw .init(.unknownTopicOrPartition, "topic '\(topic.name)' does not exist")
+        }
+        ActManager.remove(topic, in: &draft)
+        guard draft.image.featureLevel >= .level3 else { return }
+        draft.add([.epochFloor(topic: topic.name, EpochFloors.floor(after: topic))])
+    }
+
+    // MARK: More partitions
+
+    /// A client's request, which must not change a mirror.
+    static func grow(
+        _ growth: MetadataCommand.PartitionGrowth,
+        validateOnly: Bool,
+        isRetry: Bool,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        guard draft.image.topic(growth.topic)?.isReadOnly != true else {
+            throw .init(
+                .policyViolation,
+                "topic '\(growth.topic)' is a mirror; add the partitions on its source"
+            )
+        }
+        if isRetry && draft.image.topic(growth.topic)?.partitions.count == Int(growth.count) {
+            return
+        }
+        try addPartitions(
+            to: growth.topic,
+            count: growth.count,
+            assignments: growth.assignments,
+            validateOnly: validateOnly,
+            in: &draft
+        )
+    }
+
+    package static func addPartitions(
+        to name: String,
+        count: Int32,
+        assignments: [[Int32]]? = nil,
+        validateOnly: Bool = false,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        guard let topic = draft.image.topic(name) else {
+            throw .init(.unknownTopicOrPartition, "topic \(name.quotedInput) does not exist")
+        }
+        guard !topic.isInternal else {
+            throw .init(.invalidPartitions, "'\(name)' is an internal topic")
+        }
+        guard !topic.holdsSchemas else { throw .init(.invalidPartitions, SchemasTopic.refusal) }
+        let old = Int32(topic.partitions.count)
+        guard count > old else {
+            throw .init(
+                .invalidPartitions,
+                "topic '\(name)' has \(old) partitions; the new count must be higher, not \(count)"
+            )
+        }
+        var fork = draft.fork()
+        try ActManager.freePartitions(Int(count - old), in: &fork)
+        let replicationFactor = topic.partitions.first?.assignment.target.count ?? 1
+        let placement: [[Int32]]
+        if let assignments {
+            guard assignments.count == Int(count - old) else {
+                throw .init(
+                    .invalidReplicaAssignment,
+                    "\(assignments.count) assignments for \(count - old) new partitions"
+                )
+            }
+            for replicas in assignments {
+                try checkInitialVoters(replicas, count: replicationFactor, in: draft)
+            }
+            placement = assignments
+        } else {
+            var chosen = try ReplicaPlacement(
+                of: replicationFactor,
+                beside: topic.partitions,
+                in: draft.image,
+                nodeID: draft.settings.nodeID,
+                seed: topic.id.low
+            )
+            placement = (old..<count).map { chosen.next(index: $0) }
+        }
+        if validateOnly { return }
+        fork.add(draft.image.partitionRecords(placement, of: topic.id, from: Int(old)))
+        draft.merge(fork)
+        // If an uncompacted copy cannot grow, the new partitions are not compacted until its act is final.
+        for id in draft.image.undoConfiguration(of: topic).copies
+        where draft.image.storedTopic(id)?.partitions.count == Int(old)
+            && draft.image.partitionCount + placement.count <= draft.settings.maxPartitions
+        {
+            draft.add(draft.image.partitionRecords(placement, of: id, from: Int(old)))
+        }
+    }
+}
+
+extension MetadataImage {
+    /// The record that creates a topic; its directories get its name unless another topic's have it.
+    func topicRecord(id: KafkaUUID, name: String, directoryFor base: String) -> MetadataRecord {
+        guard name != base || storedTopic(inDirectory: name) != nil else {
+            return .topic(id: id, name: name)
+        }
+        // A file's name has at most 255 bytes.
+        return .undo(.topic(id: id, name: name, directory: "\(base.prefix(200))~\(id)"))
+    }
+
+    /// The records that create partitions from index `first` on, with the next free group ids.
+    func partitionRecords(
+        _ placement: [[Int32]],
+        of topicID: KafkaUUID,
+        from first: Int
+    ) -> [MetadataRecord] {
+        placement.enumerated().map { offset, replicas in
+            .partition(
+                topicID: topicID,
+                index: Int32(first + offset),
+                groupID: nextGroupID + UInt64(offset),
+                replicas: replicas
+            )
+        }
+    }
+}

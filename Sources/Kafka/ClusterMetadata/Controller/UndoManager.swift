@@ -1,0 +1,218 @@
+import KafkaProtocol
+import KafkaWire
+
+/// Undoes, purges and expires acts.
+///
+///     kept --begin--> undoing --finish--> undone
+///     kept --purge--> purging --finish--> purged
+///     kept --expire, yield--> final
+enum UndoManager {
+    /// At most this many acts expire in one batch.
+    private static let maxExpiries = 1_000
+
+    static func handle(
+        _ command: UndoCommand,
+        isRetry: Bool,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) -> MetadataResult {
+        try draft.image.require(.level4, for: "undo")
+        switch command {
+        case .deleteRecords(let topicID, let node, let isMirror):
+            return .act(
+                try ActManager.deleteRecords(of: topicID, on: node, isMirror: isMirror, in: &draft)
+            )
+        case .begin(let id, _) where isRetry && hasEnded(id, as: .undone, in: draft.image),
+            .purge(let id, _) where isRetry && hasEnded(id, as: .purged, in: draft.image):
+            break
+        case .begin(let id, let name): try begin(id, as: name, in: &draft)
+        case .purge(let id, let isTiered): try purge(id, isTiered: isTiered, in: &draft)
+        case .finish(let id, let markers):
+            guard let act = draft.image.undo[id] else { break }
+            if act.isUndoing, draft.image.undo.deferredMarkers(of: id).count > markers {
+                throw .init(.concurrentTransactions, "act \(id) has undelivered markers")
+            }
+            finish(act, in: &draft)
+        case .deferMarker(let id, let marker):
+            let known = draft.image.undo.deferredMarkers(of: try act(id, in: draft.image).id)
+            guard known.count < DeferredMarker.limit, !known.contains(marker) else { break }
+            draft.add([.undo(.deferredMarker(act: id, marker))])
+        case .keepCopy(let id):
+            guard var act = draft.image.undo[id], act.state == .undoing(name: nil) else { break }
+            act.state = .kept
+            draft.add([.undo(.act(act))])
+        case .expire:
+            for act in draft.image.expiredActs(at: draft.origin.time).prefix(maxExpiries) {
+                ActManager.finalize(act, .expired, in: &draft)
+            }
+        case .yield(let id):
+            guard let act = draft.image.undo[id], act.state == .kept else { break }
+            ActManager.finalize(act, .freeSpace, in: &draft)
+        }
+        return .outcomes([.done])
+    }
+
+    private static func hasEnded(
+        _ id: Int64,
+        as ending: UndoEnding,
+        in image: MetadataImage
+    ) -> Bool {
+        image.undo.recentlyEnded.contains { $0.act.id == id && $0.ending == ending }
+    }
+
+    private static func act(_ id: Int64, in image: MetadataImage) throws(MetadataError) -> UndoAct {
+        guard let act = image.undo[id] else {
+            throw .init(.resourceNotFound, "act \(id) is final or undone; see chronik undo list")
+        }
+        return act
+    }
+
+    private static func begin(
+        _ id: Int64,
+        as name: String?,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        let act = try act(id, in: draft.image)
+        guard act.state != .undoing(name: name) else { return }
+        try draft.image.checkUndo(of: act, as: name)
+        for var each in draft.image.undo.undone(with: act).reversed() where each.state == .kept {
+            draft.add(restoredConfigs(of: each, in: draft.image))
+            each.state = .undoing(name: each.id == act.id ? name : nil)
+            draft.add([.undo(.act(each))])
+        }
+    }
+
+    private static func restoredConfigs(
+        of act: UndoAct,
+        in image: MetadataImage
+    ) -> [MetadataRecord] {
+        let defaults = image.clusterLookup([:])
+        return image.values(restoredBy: act).map { previous in
+            let isDefault =
+                !previous.wasSet && defaults.value(of: .known(previous.key)) == previous.value
+            let value = isDefault ? nil : previous.value
+            return .topicConfig(topicID: act.topicID, key: previous.key, value: value)
+        }
+    }
+
+    private static func purge(
+        _ id: Int64,
+        isTiered: Bool,
+        in draft: inout MetadataDraft
+    ) throws(MetadataError) {
+        let before = draft.image
+        let act = try act(id, in: before)
+        guard !act.isPurging else { return }
+        let acts = before.undo.purged(with: act)
+        guard acts.allSatisfy({ $0.state == .kept }) else {
+            throw .init(.invalidRequest, "act \(act.id) is being undone; delete the data again")
+        }
+        for var each in acts {
+            each.state = .purging(since: draft.origin.time)
+            each.wasTiered =
+                isTiered
+                || before.mayHaveObjects(
+                    each.holdingTopicID,
+                    staticBroker: draft.settings.brokerConfigs
+                )
+            draft.add([.undo(.act(each))])
+            ActManager.removeKeptTopic(of: each, in: &draft)
+        }
+    }
+
+    private static func finish(_ act: UndoAct, in draft: inout MetadataDraft) {
+        switch act.state {
+        case .kept: break
+        case .purging: draft.add([.undo(.end(act: act.id, .purged))])
+        case .undoing(let name):
+            draft.add([.undo(.end(act: act.id, .undone))])
+            guard let name, let kept = act.keptTopicID else {
+                return ActManager.removeKeptTopic(of: act, in: &draft)
+            }
+            var records: [MetadataRecord] = [.undo(.rename(topicID: kept, to: name))]
+            // Only the registry writes to a topic with this key, and only under its own name.
+            if name != SchemasTopic.name,
+                draft.image.storedTopic(kept)?.configs[SchemasTopic.key] != nil
+            {
+                records.append(.topicConfig(topicID: kept, key: SchemasTopic.key, value: nil))
+            }
+            draft.add(records)
+        }
+    }
+}
+
+extension MetadataImage {
+    /// The previous values that an undo sets again; it never lowers a limit that was raised since.
+    package func values(restoredBy act: UndoAct) -> [UndoAct.PreviousValue] {
+        let lookup = clusterLookup(storedTopic(act.topicID)?.configs ?? [:])
+        return act.previousValues.filter { previous in
+            let current = lookup.value(of: .known(previous.key))
+            guard previous.isLimit else { return current != previous.value }
+            return !RetentionDefault.bytes.keepsAll(with: current, as: previous.value)
+        }
+    }
+
+    /// The expired acts, oldest first; with undo turned off, no clock is needed for that.
+    package func expiredActs(at time: Int64) -> [UndoAct] {
+        let retention = undoRetention
+        return undo.all.filter {
+            $0.state == .kept && (retention == 0 || $0.lastTime <= time &- retention)
+        }
+    }
+
+    /// Whether the topic uploads, or its configuration shows that it once did.
+    package func mayHaveObjects(_ topicID: KafkaUUID, staticBroker: [String: String]) -> Bool {
+        guard let configs = storedTopic(topicID)?.configs else { return false }
+        return TopicTiering.deletesRemote(configs)
+            || brokers.contains {
+                ConfigurationLookup(topic: configs, on: $0.id, in: self, staticBroker: staticBroker)
+                    .value(of: TopicTiering.enableKey) == "true"
+            }
+    }
+
+    /// Throws an error that names the remedy if the undo cannot begin.
+    package func checkUndo(of act: UndoAct, as name: String?) throws(MetadataError) {
+        guard act.state == .kept else {
+            let state = act.isPurging ? "purged" : "being undone"
+            throw .init(.invalidRequest, "act \(act.id) is \(state); see chronik undo list")
+        }
+        guard act.kind == .topicDeletion || topic(act.topicID) != nil else {
+            throw .init(
+                .unknownTopicOrPartition,
+                "topic '\(act.topic)' has been deleted since; undo that first"
+            )
+        }
+        guard let name else {
+            guard act.kind == .topicDeletion else { return }
+            throw .init(.invalidRequest, "a deleted topic needs a name to return under")
+        }
+        guard act.keptTopicID.flatMap({ storedTopic($0) }) != nil else {
+            throw .init(
+                .invalidRequest,
+                "act \(act.id) is undone in topic '\(act.topic)' itself; give no other name"
+            )
+        }
+        try TopicName.check(name)
+        guard InternalTopic(rawValue: name) == nil else {
+            throw .init(.invalidTopicException, "'\(name)' is an internal topic's name")
+        }
+        // The registry would adopt any topic of its name.
+        guard act.topic == SchemasTopic.name || name != SchemasTopic.name else {
+            throw .init(
+                .invalidTopicException,
+                "'\(name)' is the schema registry's; choose another"
+            )
+        }
+        if let other = topic(name)?.name ?? topicConfusable(with: name) {
+            throw .init(
+                .topicAlreadyExists,
+                "topic '\(other)' exists; choose another name with --as, or delete that topic first"
+            )
+        }
+        try checkNotReserved(name)
+    }
+
+    func checkNotReserved(_ name: String) throws(MetadataError) {
+        guard let act = undo.reservation(of: name) else { return }
+        throw .init(.topicAlreadyExists, "the undo of act \(act) is restoring topic '\(name)'")
+    }
+}
