@@ -1,10 +1,10 @@
 import Platform
 import Raft
 
-/// The elections of one loop: so many at the same time, the others in the order they came.
+/// Limits the concurrent elections of one loop, and queues the others in their order of arrival.
 ///
-/// A place is given back when a leader is known, or after a while; so thousands of groups whose
-/// leader died elect new ones quickly, and without all of them talking at once.
+/// A slot is freed when a leader is known, or after a timeout. So thousands of groups whose leader died
+/// elect new ones quickly, without flooding the network.
 struct Elections {
     private let limit: Int
     private var running: [PartitionReplica] = []
@@ -13,12 +13,12 @@ struct Elections {
 
     init(limit: Int) { self.limit = limit }
 
-    /// Whether nothing waits for a place.
+    /// Whether no queued replica can get a slot now.
     var isIdle: Bool { taken == queue.count || running.count >= limit }
 
     var runningCount: Int { running.count }
 
-    /// Takes a place if one is free, else one in the queue.
+    /// Takes a slot and returns true if one is free; otherwise queues the replica.
     mutating func enter(_ replica: PartitionReplica, until tick: UInt64) -> Bool {
         switch replica.scheduling.election {
         case .running: return true
@@ -38,7 +38,7 @@ struct Elections {
     mutating func leave(_ replica: PartitionReplica) {
         let place = replica.scheduling.election
         replica.scheduling.election = .outside
-        // Those in the queue are passed over when their turn comes.
+        // A queued replica stays in the queue, and is skipped when it reaches the front.
         guard case .running = place, let at = running.firstIndex(where: { $0 === replica }) else {
             return
         }
@@ -46,7 +46,7 @@ struct Elections {
         running.removeLast()
     }
 
-    /// The next in the queue, if a place is free.
+    /// The next queued replica, if a slot is free.
     mutating func next(until tick: UInt64) -> PartitionReplica? {
         while taken < queue.count, running.count < limit {
             let replica = queue[taken]
@@ -63,7 +63,7 @@ struct Elections {
         return nil
     }
 
-    /// Ends what has taken too long; who still has no leader asks for a place again.
+    /// Frees the slots that have timed out; a replica that still has no leader requests another.
     mutating func expire(_ now: UInt64) {
         for replica in running {
             if case .running(let until) = replica.scheduling.election, until <= now {
@@ -73,9 +73,9 @@ struct Elections {
     }
 }
 
-/// Replicas of this node that led and ended, until their groups are known to go on without them.
+/// The leaders on this node that have stopped or failed, until their groups show a later term.
 ///
-/// The others' nodes hear this one's beats and would wait for a leader that is no more.
+/// This node's heartbeats continue, so quiescent followers would never notice the leader's end.
 struct Resignations {
     private struct Resignation {
         let term: Term
@@ -91,7 +91,7 @@ struct Resignations {
 
     var isEmpty: Bool { pending.isEmpty }
 
-    /// - Returns: What is to be said at once.
+    /// - Returns: The messages to send at once.
     mutating func begin(
         _ replica: PartitionReplica,
         linked: [ReplicaID],
@@ -127,7 +127,7 @@ struct Resignations {
         )
     }
 
-    /// A message of the group has arrived: in a later term it goes on without this replica.
+    /// A message of the group with a later term ends the resignation.
     mutating func recordTerm(_ group: UInt64, _ term: Term) {
         guard !pending.isEmpty else { return }
         pending.removeAll { $0.group == group && term > $0.resignation.term }
@@ -135,7 +135,7 @@ struct Resignations {
 
     mutating func end(_ group: UInt64) { pending.removeAll { $0.group == group } }
 
-    /// What is to be said again.
+    /// The messages to send again.
     mutating func due(_ now: UInt64, every ticks: UInt64) -> [(UInt64, Message)] {
         guard !pending.isEmpty else { return [] }
         var messages: [(UInt64, Message)] = []

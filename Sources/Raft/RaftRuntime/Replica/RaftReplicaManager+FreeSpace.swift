@@ -20,10 +20,10 @@ extension RaftReplicaManager {
     // MARK: A full disk
 
     private static let freeSpaceCheckInterval = Int64.milliseconds(100)
-    /// Of those that waited, so much is written at once: there may be little room yet.
+    /// The waiting replicas write about this much at a time, since free space may still be scarce.
     private static let releasedBytes = 1 << 20
 
-    /// Looks at the replica again once there is room.
+    /// Marks the replica dirty once the disk has free space.
     func waitForFreeSpace(_ replica: PartitionReplica) {
         guard !replica.scheduling.waitsForFreeSpace else { return }
         replica.scheduling.waitsForFreeSpace = true

@@ -5,9 +5,9 @@ package import WriteAheadLog
 
 /// The Raft groups of one event loop.
 ///
-/// Works once a turn: the dirty groups only, one frame for each peer, one WAL batch for all of them,
-/// and one completion that marks them dirty again, so that the next turn says and applies what has
-/// become durable. A tick touches only the groups that are awake.
+/// Each turn processes only the dirty groups, and produces one frame per peer and one WAL batch. The
+/// batch's completion marks its groups dirty again, so that the next turn acknowledges and applies
+/// the durable entries. A tick touches only the active groups.
 package final class RaftReplicaManager: @unchecked Sendable {
     // Unchecked: confined to `loop`.
     package let loop: EventLoop
@@ -28,16 +28,16 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private var active: [PartitionReplica] = []
     private var holders: [PartitionReplica] = []
     private(set) lazy var reclaimBacklog = ReclaimBacklog(self)
-    /// Replicas that have something to write for which the disk has no room.
+    /// Replicas with staged records for which the disk has no free space.
     var waitingForFreeSpace: [PartitionReplica] = []
     /// What is kept of groups whose replica was removed from this node: term and vote.
     var removed: [UInt64: WALRaftStorage] = [:]
     /// The memory that holds applied entries until they are durable elsewhere; `nil`: unlimited.
     package var memory: (any WritePressureSource)?
 
-    /// Messages of a group this node has no replica of; without it they are only counted.
+    /// Gets the messages of groups that have no replica on this node; they are counted in any case.
     package var onUnknownGroup: ((_ group: UInt64, _ message: Message) -> Void)?
-    /// Called when nodes have come or gone, after the replicas have been told.
+    /// Called when nodes have come or gone, after the replicas have been notified.
     package var onPeersChanged: (() -> Void)?
     /// Called when a group begins to be ticked.
     package var onActive: (() -> Void)?
@@ -58,7 +58,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     package var throttle: (any LearnerThrottle)?
     private(set) var ticks: UInt64 = 0
     private var lastTick: Int64 = 0
-    /// Whether ticks are counted: something here needs them.
+    /// Whether the next tick is scheduled, which it is only while something needs ticks.
     package private(set) var keepsTime = false
     private var isPoisoned = false
 
@@ -115,14 +115,14 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// The membership is that of the storage's base: for a new group of several, see
     /// ``WALRaftStorage/bootstrapped(group:membership:)``. A group of one voter leads as soon as
     /// ``PartitionReplica/campaign()`` is called; others find their leader by themselves, sooner if
-    /// one of them is told to campaign.
+    /// one replica's owner starts a campaign.
     ///
     /// - Parameters:
     ///   - group: A number that no other group ever had.
     ///   - storage: Its log, recovered or new.
     ///   - stateMachine: As far as it is durable by itself.
     ///   - priority: See `RaftNode.Configuration.priority`.
-    /// - Returns: The replica, which lives until it is stopped.
+    /// - Returns: The replica, which the manager keeps until it is stopped.
     /// - Throws: when log, state machine and settings do not belong together.
     package func start(
         group: UInt64,
@@ -158,7 +158,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         if storage.hasPending { replica.markDirty() }
         let asked = earlyVotes.take(group, now: loop.clock.monotonicNanoseconds)
         if !asked.isEmpty {
-            // Its owner is not done with it yet.
+            // Deferred, because the caller has yet to set the replica up.
             loop.execute { for message in asked { replica.step(message) } }
         }
         return replica
@@ -175,7 +175,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         raft.maxUncommittedBytes = config.maxUncommittedBytes
         raft.readMode = config.usesLeases ? .lease : .readIndex
         raft.priority = priority
-        // Progress is reported while a snapshot is on its way, and its end always.
+        // Only a backstop: a snapshot's sender reports its progress, and always reports its end.
         raft.snapshotTicks = 40 * config.snapshotRetryTicks
         return raft
     }
@@ -235,7 +235,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         return sender
     }
 
-    /// The replica has something to say that may wait; see ``HeldCommits``.
+    /// Schedules the sending of the replica's ``HeldCommits``.
     func holdsCommits(_ replica: PartitionReplica) {
         holders.append(replica)
         guard holders.count == 1 else { return }
@@ -251,7 +251,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     // MARK: The turn
 
-    /// A turn that writes more does so in several batches, which need no room all at once.
+    /// A turn that writes more uses several batches, so that each needs less free space.
     private static let maxBatchBytes = 4 << 20
 
     private func turn() {
@@ -273,7 +273,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
             processing.removeAll(keepingCapacity: true)
             beginElections()
         } while !dirty.replicas.isEmpty
-        // The others write while this node does.
+        // Sent before the WAL write, so that the followers write in parallel.
         outbox.flush()
         submit(next)
     }
@@ -291,7 +291,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         }
     }
 
-    /// Nothing can be written any more: no group with other replicas goes on here.
+    /// The WAL can no longer be written, so every replica that has peers fails.
     package func logIsPoisoned(_ error: any Error) {
         guard !isPoisoned else { return }
         isPoisoned = true
@@ -321,7 +321,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         }
     }
 
-    /// Whether more time has passed since the last tick than ticks tell.
+    /// Whether the next tick is overdue, so that counting ticks underestimates the elapsed time.
     var isLate: Bool {
         let sinceTick = loop.clock.monotonicNanoseconds - lastTick
         return sinceTick > 2 * .milliseconds(Int64(config.tickMilliseconds))
@@ -369,7 +369,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     // MARK: Elections
 
-    /// Whether the replica may campaign now; if not, it is called when it may.
+    /// Whether the replica may campaign now; if not, it is queued for an election slot.
     func mayHoldElection(_ replica: PartitionReplica) -> Bool {
         elections.enter(replica, until: ticks + 2 * UInt64(config.electionTicks))
     }
@@ -386,7 +386,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         }
     }
 
-    /// A replica that leads ends, and the others must know.
+    /// Asks a follower to take over from a leader that has stopped or failed.
     func resign(_ replica: PartitionReplica) {
         let first = resignations.begin(replica, linked: peers.linked, now: ticks)
         for message in first { post(message, of: replica.group) }
@@ -424,10 +424,10 @@ package final class RaftReplicaManager: @unchecked Sendable {
         onPeersChanged?()
     }
 
-    /// When a node last was there again after it was gone, or was another process than before.
+    /// When a node last reconnected or restarted.
     package func cameBack(_ peer: ReplicaID) -> Int64? { lastReturns[peer] }
 
-    /// What was sent to a peer may be lost.
+    /// Messages to the peer may have been lost.
     package func peerIsUnreachable(_ peer: ReplicaID) {
         precondition(loop.isCurrent, "a peer reported outside the loop")
         for replica in active where replica.node.leads(peer) {
@@ -472,13 +472,13 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 if failure == nil { replica.scheduling.readFailures = 0 }
                 storage.fetched(range, read)
                 if let failure, storage.awaits(failed, from: positions[read.count]) {
-                    // They stay where they are: another try would find no more.
+                    // The error is permanent, so the entries are not fetched again.
                     storage.fetch = nil
                     replica.storageFailed(failure)
                 } else {
                     replica.logIsReadable()
                 }
-                // Now it can be moved, if its file is wanted back.
+                // The entries are in memory now, so they can be moved out of a file that is being reclaimed.
                 self.reclaimBacklog.scheduleAdvance()
             }
         }
@@ -489,9 +489,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
         return error is FileError
     }
 
-    /// An error of the disk may pass; one that does not ends the replica.
+    /// Retries after a disk error; the replica fails after ``mostRetries`` of them in a row.
     ///
-    /// Others go on without it then. Its entries are tried on for the sake of the log's files.
+    /// The retries continue even then, because the unread entries pin their WAL files.
     private func tryAgain(
         _ range: ClosedRange<LogIndex>,
         _ read: [ByteSlice],
@@ -502,7 +502,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         replica.scheduling.readFailures += 1
         if replica.scheduling.readFailures == Self.mostRetries { replica.storageFailed(failure) }
         _ = loop.schedule(after: Self.retryNanoseconds) { [self] in
-            // Until now nobody else could ask.
+            // Ends the fetch only now, so that no other fetch started during the delay.
             storage.fetched(range, read)
             replica.logIsReadable()
             reclaimBacklog.scheduleAdvance()

@@ -2,10 +2,10 @@ import Bytes
 import Platform
 import Raft
 
-/// The snapshot that one replica takes over.
+/// Receives the content of a snapshot for one replica.
 ///
-/// The leader's message waits here until all of the content has arrived; only then does the core
-/// hear of it. Until then the replica goes on with the log it has.
+/// The core gets the leader's message only once all of the content has arrived. Until then the replica
+/// continues with its own log.
 final class SnapshotReceiver: @unchecked Sendable {
     // Unchecked: confined to the loop of its replica.
     private struct Transfer {
@@ -19,13 +19,13 @@ final class SnapshotReceiver: @unchecked Sendable {
         var lastActivity: UInt64
     }
 
-    /// Retries of the sender after which nobody is expected to go on.
+    /// After this many of the sender's retry intervals without a chunk, a transfer counts as abandoned.
     private static let timeout: UInt64 = 30
 
     private var transfer: Transfer?
     /// Complete and handed to the core.
     private var arrived: (metadata: SnapshotMetadata, sink: any SnapshotSink)?
-    /// The core has taken it, and the state machine takes it over.
+    /// The core has accepted the snapshot, and the state machine is installing it.
     private var isInstalling = false
     /// Where its slot was taken, while it has one.
     private var slots: SnapshotLimits?
@@ -39,7 +39,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             return refuse(metadata, 0, of: message.from, to: replica)
         }
         let now = manager.ticks
-        // One is being taken over; it ends soon, and the leader asks again.
+        // Another snapshot is being installed; the leader will repeat its offer.
         guard arrived == nil else { return }
         if let current = transfer, !current.isWriting {
             if current.metadata == metadata && current.content == content {
@@ -47,7 +47,7 @@ final class SnapshotReceiver: @unchecked Sendable {
                 transfer?.lastActivity = now
                 return respond(replica)
             }
-            // Who offers another has given up the one before.
+            // A sender that offers another snapshot has given up the previous one.
             guard
                 metadata.index > current.metadata.index || message.term > current.message.term
                     || message.from == current.message.from || isForsaken(current, in: manager)
@@ -90,7 +90,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         respond(replica, metadata, content, to: peer, 0, isRefused: true)
     }
 
-    /// Says how much there is of what is under way.
+    /// Reports how many bytes of the current transfer have been received.
     private func respond(_ replica: PartitionReplica) {
         guard let transfer else { return }
         respond(
@@ -130,7 +130,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         else { return refuse(chunk, of: peer, to: replica) }
         transfer?.lastActivity = replica.manager.ticks
         if !current.isWriting { return write(chunk, for: replica) }
-        // A probe is answered at once: with a slow disk the sender is not to give up.
+        // A probe gets its response at once, so that a slow disk does not make the sender give up.
         guard chunk.isLast || !chunk.bytes.isEmpty, current.queued.count < SnapshotWindow.maxChunks
         else { return respond(replica) }
         transfer?.queued.append(chunk)
@@ -154,9 +154,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
     }
 
-    /// A restart forgets what was offered: the sender is to offer again, not to repeat its piece.
+    /// A restart forgets the offer, so the sender must repeat the offer and not the chunk.
     private func refuse(_ chunk: SnapshotChunk, of peer: ReplicaID, to replica: PartitionReplica) {
-        // The last piece may come again while the whole is taken over.
+        // The last chunk may arrive again during the installation.
         guard arrived == nil else { return }
         let response = SnapshotResponse(
             group: chunk.group,
@@ -176,7 +176,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         for replica: PartitionReplica
     ) {
         guard let current = transfer else { return }
-        // More than it was sent, if the sink had what follows already.
+        // The sink may be further than the chunk's end, if it had the following bytes already.
         guard case .success = result, current.sink.received >= end else {
             abandon(in: replica.manager)
             return refuse(current.metadata, current.content, of: current.message.from, to: replica)
@@ -205,7 +205,7 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     // MARK: Ends
 
-    /// The content was taken over, or could not be.
+    /// The installation has succeeded or failed.
     func finished(in manager: RaftReplicaManager) {
         arrived = nil
         isInstalling = false
@@ -222,7 +222,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     func abandon(in manager: RaftReplicaManager) {
         transfer?.sink.discard()
         transfer = nil
-        // One that is being installed gives its place back by itself.
+        // An installation in progress frees its slot when it ends.
         guard !isInstalling else { return }
         arrived?.sink.discard()
         finished(in: manager)
@@ -233,10 +233,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         slots = nil
     }
 
-    /// Gives up a transfer that nobody goes on with, or that the log has overtaken: others wait for
-    /// its place.
+    /// Frees the slot of a transfer that its sender has abandoned, or that the log has overtaken.
     ///
-    /// False when there is none any more.
+    /// Returns false when no transfer is left.
     func tick(_ replica: PartitionReplica) -> Bool {
         guard let current = transfer else { return false }
         let isOvertaken = replica.node.commit >= current.metadata.index

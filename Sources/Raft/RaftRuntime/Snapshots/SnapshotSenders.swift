@@ -2,25 +2,25 @@ import Bytes
 import Platform
 import Raft
 
-/// The snapshots that one loop brings to followers.
+/// Sends the snapshots of one loop's leaders to their followers.
 ///
 /// | step | the leader | the follower |
 /// |---|---|---|
-/// | offer | sends the core's message, its metadata made that of the content | answers how much it has |
-/// | content | sends the chunks from there on, within a ``SnapshotWindow`` | answers each with how much it has now |
+/// | offer | sends the core's message, with the content's metadata | responds with the bytes that it has |
+/// | content | sends the chunks from there on, within a ``SnapshotWindow`` | responds to each with the bytes that it has now |
 /// | end | learns of it from the append response | installs it, and acknowledges its index |
 ///
-/// The follower's answers say what it lacks, so a break in between costs one window, and what it has
-/// in another way is passed over. What it has of a content goes with no other content. Chunks that
-/// are not answered are sent again once a probe has come through behind them. A follower that has no
-/// free slot, cannot take it or knows of no offer refuses.
+/// The responses show what the follower lacks, so an interruption costs one window, and bytes that the
+/// follower already has are skipped. Bytes of different contents are never mixed. Chunks without a
+/// response are sent again once a later probe has arrived. A follower refuses if it has no free slot,
+/// cannot store the content, or knows of no offer.
 final class SnapshotSenders: @unchecked Sendable {
     // Unchecked: confined to the manager's loop.
     /// What is known of the chunk that was sent last.
     private enum Delivery {
         case sent
         case probed
-        /// The probe was answered, so the chunk is lost or being written.
+        /// The probe got a response, so the chunk is lost or being written.
         case leftStream
     }
 
@@ -29,7 +29,7 @@ final class SnapshotSenders: @unchecked Sendable {
         let replica: PartitionReplica
         /// As the core made it; what is sent names the content instead.
         let message: Message
-        /// `nil` while the transfer waits its turn: content that is open keeps files from going.
+        /// `nil` while the transfer waits for a slot, since open content keeps files from being deleted.
         var content: (metadata: SnapshotMetadata, source: any SnapshotSource)?
         /// Where its slot was taken, while it has content.
         var slots: SnapshotLimits?
@@ -118,7 +118,7 @@ final class SnapshotSenders: @unchecked Sendable {
         }
     }
 
-    /// What the state machine has now, which a log that was shortened meanwhile goes on from.
+    /// Opens the state machine's current state, since the log may have been truncated since the offer.
     private static func open(
         _ replica: PartitionReplica
     ) -> (metadata: SnapshotMetadata, source: any SnapshotSource)? {
@@ -286,7 +286,7 @@ final class SnapshotSenders: @unchecked Sendable {
             guard case .success(let bytes) = result, bytes.count == count else {
                 return fail(transfer)
             }
-            // The follower may have asked for another place meanwhile.
+            // The follower may have asked for another offset meanwhile.
             if transfer.window?.next == offset {
                 let chunk = SnapshotChunk(
                     group: transfer.replica.group,
@@ -305,7 +305,7 @@ final class SnapshotSenders: @unchecked Sendable {
         }
     }
 
-    /// An empty chunk beyond the content's end, which the follower only answers.
+    /// An empty chunk beyond the content's end, which only asks for a response.
     private func sendProbe(of transfer: Transfer) {
         guard let (metadata, source) = transfer.content else { return }
         transfer.delivery = .probed
@@ -336,14 +336,14 @@ final class SnapshotSenders: @unchecked Sendable {
                 sendChunk(of: transfer)
             }
             guard transfer.isStarted, !transfer.isBusy else {
-                // It waits its turn, and is not lost.
+                // The transfer waits for a slot or a read, so the core must not time it out.
                 transfer.reportProgress()
                 continue
             }
             let timeout = transfer.wasRefused ? 1 : UInt64(manager.config.snapshotRetryTicks)
             if now >= transfer.lastActivity + timeout { retry(transfer) }
         }
-        // Another loop may have given back the place that these wait for.
+        // Another loop may have freed a slot.
         startNext(manager)
     }
 
