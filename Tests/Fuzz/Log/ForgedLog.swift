@@ -38,10 +38,10 @@ struct ForgedLog {
     private mutating func step(_ input: inout FuzzInput) {
         switch input.byte() % 8 {
         case 0: addFile(&input)
-        case 1: addBatch(&input, overlap: 0, run: 1)
+        case 1: addBatch(&input, overlap: 0, incarnation: 1)
         case 2:
             let choice = input.byte()
-            addBatch(&input, overlap: Int(choice & 3), run: choice < 224 ? 1 : 2)
+            addBatch(&input, overlap: Int(choice & 3), incarnation: choice < 224 ? 1 : 2)
         case 3: addMarker(&input)
         case 4: go(to: WALBlock.size * (1 + Int(input.byte() & 7)))
         case 5:
@@ -102,7 +102,7 @@ struct ForgedLog {
         sequence &+= 1
     }
 
-    private mutating func addBatch(_ input: inout FuzzInput, overlap: Int, run: UInt64) {
+    private mutating func addBatch(_ input: inout FuzzInput, overlap: Int, incarnation: UInt64) {
         let flags = input.byte()
         let records = (0..<flags & 3).map { _ in record(&input) }
         if flags & 4 != 0 { number = choose(&input, above: number) }
@@ -110,7 +110,7 @@ struct ForgedLog {
         var batch = BatchHeader(
             sequence: flags & 8 == 0 ? header.sequence : input.integer(),
             number: number,
-            run: run,
+            incarnation: incarnation,
             offset: at,
             length: flags & 16 == 0 ? length : Int(input.integer(UInt32.self)),
             count: flags & 32 == 0 ? records.count : Int(input.integer(UInt32.self)),

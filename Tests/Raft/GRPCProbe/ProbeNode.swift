@@ -157,7 +157,7 @@ package final class ProbeNode: @unchecked Sendable {
 
     /// Ends what has threads; the loop lives on.
     package func stop() {
-        dispatcher.quiesce()
+        dispatcher.stopHeartbeats()
         server.stop()
         transport.stop()
         try? files.removeTree(directory)

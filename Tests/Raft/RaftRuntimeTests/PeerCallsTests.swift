@@ -297,11 +297,11 @@ import Testing
         #expect(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
         let dispatcher = try #require(one.dispatcher)
         let response = { PeerResponse(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
-        dispatcher.received(.response(makeResponse(old, "of an earlier life")), from: two.id)
-        dispatcher.received(.response(makeResponse(new, "of another peer")), from: ReplicaID(3))
+        dispatcher.received(.response(response(old, "of an earlier life")), from: two.id)
+        dispatcher.received(.response(response(new, "of another peer")), from: ReplicaID(3))
         cluster.run(500)
         #expect(second.result == nil)
-        dispatcher.received(.response(makeResponse(new, "right")), from: two.id)
+        dispatcher.received(.response(response(new, "right")), from: two.id)
         #expect(cluster.run(500) { second.result == .success(ByteSlice("right")) })
     }
 }
