@@ -18,6 +18,18 @@ package struct BrokerListener: Sendable, Equatable {
     }
 }
 
+extension BrokerListener: BinaryCodable {
+    package static let layout = Layout(Self.init, \.name, \.securityProtocol, \.address)
+}
+
+extension SecurityProtocol: BinaryCodable {
+    package static let layout = String.layout.map(
+        SecurityProtocol.init(rawValue:),
+        encoding: \.rawValue,
+        else: { _ in .unexpectedNull(field: "securityProtocol") }
+    )
+}
+
 extension [BrokerListener] {
     /// The address for a registration, which release 0.1.0 gives to every client.
     ///
@@ -54,9 +66,7 @@ extension MetadataImage.Broker {
 }
 
 /// The listeners of one registration of a broker; the next registration drops them.
-///
-///     id i32 | epoch i64 | list of (name text | protocol text | host text | port u16)
-package struct BrokerListeners: Sendable, Equatable {
+package struct BrokerListeners: Sendable, Equatable, BinaryCodable {
     package var id: Int32
     package var epoch: Int64
     package var listeners: [BrokerListener]
@@ -67,27 +77,5 @@ package struct BrokerListeners: Sendable, Equatable {
         self.listeners = listeners
     }
 
-    func write(to writer: inout ByteWriter) {
-        writer.write(id)
-        writer.write(epoch)
-        writer.write(list: listeners) { writer, listener in
-            writer.write(text: listener.name)
-            writer.write(text: listener.securityProtocol.rawValue)
-            writer.write(text: listener.address.host)
-            writer.write(listener.address.port)
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        id = try reader.read()
-        epoch = try reader.read()
-        listeners = try reader.readList(elementBytes: 8) { (reader) throws(MalformedBytes) in
-            let name = try reader.readText()
-            guard let securityProtocol = SecurityProtocol(rawValue: try reader.readText()) else {
-                throw .unexpectedNull(field: "securityProtocol")
-            }
-            let address = BrokerEndpoint(host: try reader.readText(), port: try reader.read())
-            return BrokerListener(name: name, securityProtocol, at: address)
-        }
-    }
+    package static let layout = Layout(Self.init(id:epoch:_:), \.id, \.epoch, \.listeners)
 }

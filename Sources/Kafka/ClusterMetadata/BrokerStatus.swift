@@ -5,22 +5,16 @@ import KafkaWire
 /// How far a broker is on its way out of the cluster; the numbers are stored.
 ///
 ///     active  <->  draining  ->  leaving  ->  removed
-package enum BrokerStatus: UInt8, Sendable {
+package enum BrokerStatus: UInt8, Sendable, BinaryCodable {
     case active
     /// It gets no new replica, and hands its leaderships over.
     case draining
     /// It has no replica; the metadata leader takes its vote and then its registration.
     case leaving
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        let raw: UInt8 = try reader.read()
-        guard let status = Self(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        self = status
-    }
 }
 
 /// A data directory that must never take part again.
-package struct RemovedNode: Sendable, Equatable {
+package struct RemovedNode: Sendable, Equatable, BinaryCodable {
     /// This many are remembered; the oldest is forgotten first.
     package static let limit = 1_000
 
@@ -33,15 +27,7 @@ package struct RemovedNode: Sendable, Equatable {
         self.directoryID = directoryID
     }
 
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        id = try reader.read()
-        directoryID = try reader.readUUID()
-    }
-
-    package func write(to writer: inout ByteWriter) {
-        writer.write(id)
-        writer.write(directoryID)
-    }
+    package static let layout = Layout(Self.init(id:directoryID:), \.id, \.directoryID)
 }
 
 extension MetadataImage {

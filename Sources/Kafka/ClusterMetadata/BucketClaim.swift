@@ -2,7 +2,7 @@ import Bytes
 import KafkaWire
 
 /// A cluster's claim to its prefix in the object store, replicated before it is written there.
-package struct BucketClaim: Sendable, Equatable {
+package struct BucketClaim: Sendable, Equatable, BinaryCodable {
     /// 1 for the first cluster under the prefix; a restored cluster takes the next number.
     package let incarnation: UInt32
     /// Tells this cluster from another that claims the same incarnation.
@@ -22,18 +22,10 @@ package struct BucketClaim: Sendable, Equatable {
         return claim
     }
 
-    /// Layout: incarnation u32 | token, 16 bytes | is written u8.
-    func write(to writer: inout ByteWriter) {
-        writer.write(incarnation)
-        writer.write(token)
-        writer.write(UInt8(isWritten ? 1 : 0))
-    }
+    package static let layout = Layout(Self.init(incarnation:token:), \.incarnation, \.token)
+        .then(\.isWritten, as: flag)
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        incarnation = try reader.read()
-        token = try reader.readUUID()
-        let raw: UInt8 = try reader.read()
-        guard raw <= 1 else { throw .unsupportedVersion(Int16(raw)) }
-        isWritten = raw == 1
-    }
+    private static let flag = UInt8.layout
+        .require({ $0 <= 1 }, else: { .unsupportedVersion(Int16($0)) })
+        .map({ $0 == 1 }, encoding: { $0 ? 1 : 0 })
 }

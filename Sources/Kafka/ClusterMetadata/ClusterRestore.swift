@@ -1,8 +1,8 @@
 import Bytes
 
 /// The recovery point that a cluster was restored from, and how far that has come.
-package struct ClusterRestore: Sendable, Equatable {
-    package enum Stage: UInt8, Sendable, Comparable {
+package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
+    package enum Stage: UInt8, Sendable, Comparable, BinaryCodable {
         /// Configurations and topics are being committed; clients cannot change them.
         case metadata
         /// The leaders of the restored partitions commit what the point has for them.
@@ -30,25 +30,10 @@ package struct ClusterRestore: Sendable, Equatable {
 
     package func includes(group: UInt64) -> Bool { group > 0 && group < endGroupID }
 
-    /// Layout: point text | epoch i32 | first producer id i64 | stage u8 | end group id u64.
-    func write(to writer: inout ByteWriter) {
-        writer.write(text: point)
-        writer.write(epoch)
-        writer.write(firstProducerID)
-        writer.write(stage.rawValue)
-        writer.write(endGroupID)
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        point = try reader.readText()
-        epoch = try reader.read()
-        firstProducerID = try reader.read()
-        let raw: UInt8 = try reader.read()
-        guard let stage = Stage(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        guard epoch >= 0 else { throw .invalidLength(Int64(epoch)) }
-        self.stage = stage
-        endGroupID = try reader.read()
-    }
+    package static let layout = Layout(Self.init, \.point, \.epoch, \.firstProducerID)
+        .then(\.stage)
+        .require({ $0.epoch >= 0 }, else: { .invalidLength(Int64($0.epoch)) })
+        .then(\.endGroupID)
 }
 
 extension MetadataImage {

@@ -2,352 +2,191 @@ import Bytes
 import KafkaProtocol
 import KafkaWire
 
-/// The bytes of commands and answers between nodes.
-///
-/// Layout, in the fields of `MetadataFields.swift`:
-///
-///     command: version u8 (0) | is retry u8 | kind u8 | fields in the order of the case's labels
-///              version 1 has the principal text after the retry flag, and 2 then the host text
-///     answer:  version u8 (0) | kind u8 | fields in the order of the case's labels
-extension MetadataCommand {
-    private enum Kind: UInt8 {
-        case createTopics = 1
-        case deleteTopics = 2
-        case createPartitions = 3
-        case alterTopicConfigs = 4
-        case alterBrokerConfigs = 5
-        case registerBroker = 6
-        case stopBroker = 7
-        case replaceBroker = 8
-        case unregisterBroker = 9
-        case allocateProducerIDs = 10
-        case reportLeaderships = 11
-        case reportMembers = 12
-        case survivors = 50
-        case reassign = 13
-        case alterEntityConfigs = 14
-        case bucket = 15
-        case registerListeners = 16
-        case security = 17
-        case link = 125
-        case undo = 130
-        case setBrokerStatus = 18
-    }
+extension MetadataCommand: BinaryCodable {
+    /// Version 1 adds the principal, and version 2 the host.
+    package static let layout = Layout<Self>(cases: [
+        Case(0, version(principal: absent, host: absent)) { $0.principal == nil },
+        Case(1, version(principal: present, host: absent)) { $0.host == nil },
+        Case(2, version(principal: present, host: present)) { _ in true },
+    ])
 
-    private var kind: Kind {
-        switch request {
-        case .createTopics: .createTopics
-        case .deleteTopics: .deleteTopics
-        case .createPartitions: .createPartitions
-        case .alterTopicConfigs: .alterTopicConfigs
-        case .alterBrokerConfigs: .alterBrokerConfigs
-        case .registerBroker: .registerBroker
-        case .stopBroker: .stopBroker
-        case .replaceBroker: .replaceBroker
-        case .unregisterBroker: .unregisterBroker
-        case .allocateProducerIDs: .allocateProducerIDs
-        case .reportLeaderships: .reportLeaderships
-        case .reportMembers: .reportMembers
-        case .survivors: .survivors
-        case .reassign: .reassign
-        case .alterEntityConfigs: .alterEntityConfigs
-        case .bucket: .bucket
-        case .registerListeners: .registerListeners
-        case .security: .security
-        case .link: .link
-        case .undo: .undo
-        case .setBrokerStatus: .setBrokerStatus
-        }
-    }
+    private static let absent = Layout<String?>.constant(nil)
+    private static let present = String.layout.map(String?.some, encoding: { $0 ?? "" })
 
-    package func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(UInt8(principal == nil ? 0 : host == nil ? 1 : 2))
-        writer.write(flag: isRetry)
-        if let principal {
-            writer.write(text: principal)
-            if let host { writer.write(text: host) }
-        }
-        writer.write(kind.rawValue)
-        write(to: &writer)
-        return writer.finishContiguous()
-    }
-
-    private func write(to writer: inout ByteWriter) {
-        switch request {
-        case .createTopics(let topics, let validateOnly):
-            writer.write(list: topics) { $0.write($1) }
-            writer.write(flag: validateOnly)
-        case .deleteTopics(let ids): writer.write(list: ids) { $0.write($1) }
-        case .createPartitions(let growths, let validateOnly):
-            writer.write(list: growths) { $0.write($1) }
-            writer.write(flag: validateOnly)
-        case .alterTopicConfigs(let topic, let changes, let validateOnly):
-            writer.write(text: topic)
-            writer.write(list: changes) { $0.write($1) }
-            writer.write(flag: validateOnly)
-        case .alterBrokerConfigs(let changes, let validateOnly):
-            writer.write(list: changes) { $0.write($1) }
-            writer.write(flag: validateOnly)
-        case .alterEntityConfigs(let entity, let changes, let validateOnly):
-            writer.write(entity)
-            writer.write(list: changes) { $0.write($1) }
-            writer.write(flag: validateOnly)
-        case .registerBroker(let registration, let clusterID):
-            writer.write(registration)
-            writer.write(text: clusterID)
-        case .stopBroker(let id, let epoch), .allocateProducerIDs(let id, let epoch):
-            writer.write(id)
-            writer.write(epoch)
-        case .replaceBroker(let id, let directoryID):
-            writer.write(id)
-            writer.write(directoryID)
-        case .unregisterBroker(let id): writer.write(id)
-        case .setBrokerStatus(let id, let status):
-            writer.write(id)
-            writer.write(status.rawValue)
-        case .reportLeaderships(let broker, let epoch, let reports):
-            writer.write(broker)
-            writer.write(epoch)
-            writer.write(list: reports) { $0.write($1) }
-        case .reportMembers(let reports): writer.write(list: reports) { $0.write($1) }
-        case .survivors(let steps): writer.write(list: steps) { $1.write(to: &$0) }
-        case .reassign(let reassignments): writer.write(list: reassignments) { $0.write($1) }
-        case .bucket(let command): command.write(to: &writer)
-        case .registerListeners(let listeners): listeners.write(to: &writer)
-        case .link(let command): command.write(to: &writer)
-        case .undo(let command): command.write(to: &writer)
-        case .security(let command): command.write(to: &writer)
-        }
-    }
-
-    package init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        let version: UInt8 = try reader.read()
-        guard version <= 2 else { throw .unsupportedVersion(Int16(version)) }
-        isRetry = try reader.readFlag()
-        principal = version >= 1 ? try reader.readText() : nil
-        host = version == 2 ? try reader.readText() : nil
-        let raw: UInt8 = try reader.read()
-        guard let kind = Kind(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        switch kind {
-        case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
-            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .reportMembers:
-            request = try Self.readTopics(kind, &reader)
-        case .survivors:
-            request = .survivors(try reader.readList(elementBytes: 17, SurvivorCommand.read))
-        case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
-            .allocateProducerIDs, .reportLeaderships:
-            request = try Self.readBroker(kind, &reader)
-        case .bucket: request = .bucket(try BucketCommand(from: &reader))
-        case .registerListeners: request = .registerListeners(try BrokerListeners(from: &reader))
-        case .setBrokerStatus:
-            request = .setBrokerStatus(id: try reader.read(), try BrokerStatus(from: &reader))
-        case .link: request = .link(try LinkCommand(from: &reader))
-        case .undo: request = .undo(try UndoCommand(from: &reader))
-        case .security: request = .security(try SecurityCommand(from: &reader))
-        }
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
-    }
-
-    private static func readTopics(
-        _ kind: Kind,
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> Request {
-        switch kind {
-        case .createTopics:
-            .createTopics(
-                try reader.readList(elementBytes: 32, ByteReader.readTopicCreation),
-                validateOnly: try reader.readFlag()
-            )
-        case .deleteTopics:
-            .deleteTopics(
-                try reader.readList(elementBytes: 16) { (reader) throws(MalformedBytes) in
-                    try reader.readUUID()
-                }
-            )
-        case .createPartitions:
-            .createPartitions(
-                try reader.readList(elementBytes: 7, ByteReader.readGrowth),
-                validateOnly: try reader.readFlag()
-            )
-        case .alterTopicConfigs:
-            .alterTopicConfigs(
-                topic: try reader.readText(),
-                try reader.readList(elementBytes: 3, ByteReader.readAlteration),
-                validateOnly: try reader.readFlag()
-            )
-        case .alterBrokerConfigs:
-            .alterBrokerConfigs(
-                try reader.readList(elementBytes: 3, ByteReader.readAlteration),
-                validateOnly: try reader.readFlag()
-            )
-        case .alterEntityConfigs:
-            .alterEntityConfigs(
-                try reader.readConfigEntity(),
-                try reader.readList(elementBytes: 3, ByteReader.readAlteration),
-                validateOnly: try reader.readFlag()
-            )
-        case .reassign:
-            .reassign(try reader.readList(elementBytes: 7, ByteReader.readReassignment))
-        case .reportMembers:
-            .reportMembers(try reader.readList(elementBytes: 36, ByteReader.readMembers))
-        default: preconditionFailure("\(kind) is not of topics")
-        }
-    }
-
-    private static func readBroker(
-        _ kind: Kind,
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> Request {
-        switch kind {
-        case .registerBroker:
-            .registerBroker(try reader.readRegistration(), clusterID: try reader.readText())
-        case .stopBroker: .stopBroker(id: try reader.read(), epoch: try reader.read())
-        case .replaceBroker:
-            .replaceBroker(id: try reader.read(), directoryID: try reader.readUUID())
-        case .unregisterBroker: .unregisterBroker(id: try reader.read())
-        case .allocateProducerIDs:
-            .allocateProducerIDs(broker: try reader.read(), epoch: try reader.read())
-        case .reportLeaderships:
-            .reportLeaderships(
-                broker: try reader.read(),
-                epoch: try reader.read(),
-                try reader.readList(elementBytes: 20) { (reader) throws(MalformedBytes) in
-                    try reader.readGroupLeadership()
-                }
-            )
-        default: preconditionFailure("\(kind) is not of a broker")
-        }
+    private static func version(principal: Layout<String?>, host: Layout<String?>) -> Layout<Self> {
+        Layout(
+            { isRetry, principal, host, request in
+                var command = MetadataCommand(request, isRetry: isRetry)
+                (command.principal, command.host) = (principal, host)
+                return command
+            },
+            fields: Field(\Self.isRetry),
+            Field(\Self.principal, as: principal),
+            Field(\Self.host, as: host),
+            Field(\Self.request)
+        )
     }
 }
 
-extension ByteWriter {
-    mutating func write(_ topic: MetadataCommand.TopicCreation) {
-        write(topic.id)
-        write(text: topic.name)
-        write(topic.partitions)
-        write(topic.replicationFactor)
-        write(list: topic.assignments) { $0.write(brokers: $1) }
-        write(list: topic.configs) { writer, config in
-            writer.write(text: config.key)
-            writer.write(optionalText: config.value)
-        }
-    }
-
-    mutating func write(_ growth: MetadataCommand.PartitionGrowth) {
-        write(text: growth.topic)
-        write(growth.count)
-        write(flag: growth.assignments != nil)
-        if let assignments = growth.assignments {
-            write(list: assignments) { $0.write(brokers: $1) }
-        }
-    }
-
-    fileprivate mutating func write(_ alteration: MetadataCommand.ConfigAlteration) {
-        write(text: alteration.key)
-        switch alteration.change {
-        case .delete: write(UInt8(0))
-        case .set(let value):
-            write(UInt8(1))
-            write(text: value)
-        case .append(let value):
-            write(UInt8(2))
-            write(text: value)
-        case .subtract(let value):
-            write(UInt8(3))
-            write(text: value)
-        }
-    }
-
-    fileprivate mutating func write(_ report: GroupMembersReport) {
-        write(report.groupID)
-        write(report.epoch)
-        write(report.revision)
-        write(brokers: report.members.voters)
-        write(brokers: report.members.outgoing)
-        write(brokers: report.members.learners)
-        write(report.commit)
-    }
-
-    fileprivate mutating func write(_ asked: MetadataCommand.PartitionReassignment) {
-        write(text: asked.topic)
-        write(asked.partition)
-        write(flag: asked.replicas != nil)
-        if let replicas = asked.replicas { write(brokers: replicas) }
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readAssignments() throws(MalformedBytes) -> [[Int32]] {
-        try readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
-            try reader.readBrokers()
-        }
-    }
-
-    static func readTopicCreation(
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> MetadataCommand.TopicCreation {
-        MetadataCommand.TopicCreation(
-            id: try reader.readUUID(),
-            name: try reader.readText(),
-            partitions: try reader.read(),
-            replicationFactor: try reader.read(),
-            assignments: try reader.readAssignments(),
-            configs: try reader.readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
-                .init(try reader.readText(), try reader.readOptionalText())
+extension MetadataCommand.Request: BinaryCodable {
+    package static let layout = Layout<Self>(cases: [
+        Case(1, Self.createTopics) {
+            if case .createTopics(let topics, let validateOnly) = $0 {
+                (topics, validateOnly)
+            } else {
+                nil
             }
-        )
-    }
+        },
+        Case(2, Self.deleteTopics) { if case .deleteTopics(let ids) = $0 { ids } else { nil } },
+        Case(3, Self.createPartitions) {
+            if case .createPartitions(let growths, let validateOnly) = $0 {
+                (growths, validateOnly)
+            } else {
+                nil
+            }
+        },
+        Case(4, Self.alterTopicConfigs) {
+            guard case .alterTopicConfigs(let topic, let changes, let validateOnly) = $0 else {
+                return nil
+            }
+            return (topic, changes, validateOnly)
+        },
+        Case(5, Self.alterBrokerConfigs) {
+            guard case .alterBrokerConfigs(let changes, let validateOnly) = $0 else { return nil }
+            return (changes, validateOnly)
+        },
+        Case(6, Self.registerBroker) {
+            if case .registerBroker(let broker, let cluster) = $0 { (broker, cluster) } else { nil }
+        },
+        Case(7, Self.stopBroker) {
+            if case .stopBroker(let id, let epoch) = $0 { (id, epoch) } else { nil }
+        },
+        Case(8, Self.replaceBroker) {
+            if case .replaceBroker(let id, let directory) = $0 { (id, directory) } else { nil }
+        },
+        Case(9, Self.unregisterBroker) {
+            if case .unregisterBroker(let id) = $0 { id } else { nil }
+        },
+        Case(10, Self.allocateProducerIDs) {
+            if case .allocateProducerIDs(let id, let epoch) = $0 { (id, epoch) } else { nil }
+        },
+        Case(11, Self.reportLeaderships) {
+            if case .reportLeaderships(let id, let epoch, let all) = $0 {
+                (id, epoch, all)
+            } else {
+                nil
+            }
+        },
+        Case(12, Self.reportMembers) {
+            if case .reportMembers(let reports) = $0 { reports } else { nil }
+        },
+        Case(13, Self.reassign) { if case .reassign(let moves) = $0 { moves } else { nil } },
+        Case(14, Self.alterEntityConfigs) {
+            guard case .alterEntityConfigs(let entity, let changes, let validateOnly) = $0 else {
+                return nil
+            }
+            return (entity, changes, validateOnly)
+        },
+        Case(15, Self.bucket) { if case .bucket(let command) = $0 { command } else { nil } },
+        Case(16, Self.registerListeners) {
+            if case .registerListeners(let listeners) = $0 { listeners } else { nil }
+        },
+        Case(17, Self.security) { if case .security(let command) = $0 { command } else { nil } },
+        Case(18, Self.setBrokerStatus) {
+            if case .setBrokerStatus(let id, let status) = $0 { (id, status) } else { nil }
+        },
+        Case(50, Self.survivors) { if case .survivors(let steps) = $0 { steps } else { nil } },
+        Case(125, Self.link) { if case .link(let command) = $0 { command } else { nil } },
+        Case(130, Self.undo) { if case .undo(let command) = $0 { command } else { nil } },
+    ])
+}
 
-    static func readGrowth(
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> MetadataCommand.PartitionGrowth {
-        MetadataCommand.PartitionGrowth(
-            topic: try reader.readText(),
-            count: try reader.read(),
-            assignments: try reader.readFlag() ? try reader.readAssignments() : nil
-        )
-    }
+extension MetadataCommand.TopicCreation: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        \.id,
+        \.name,
+        \.partitions,
+        \.replicationFactor,
+        \.assignments,
+        \.configs
+    )
+}
 
-    fileprivate static func readAlteration(
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> MetadataCommand.ConfigAlteration {
-        let key = try reader.readText()
-        let change: MetadataController.ConfigChange
-        switch try reader.read(UInt8.self) {
-        case 0: change = .delete
-        case 1: change = .set(try reader.readText())
-        case 2: change = .append(try reader.readText())
-        case 3: change = .subtract(try reader.readText())
-        case let other: throw .unsupportedVersion(Int16(other))
-        }
-        return MetadataCommand.ConfigAlteration(key, change)
-    }
+extension MetadataCommand.ConfigValue: BinaryCodable {
+    package static let layout = Layout(Self.init, \.key, \.value)
+}
 
-    fileprivate static func readMembers(
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> GroupMembersReport {
-        GroupMembersReport(
-            groupID: try reader.read(),
-            epoch: try reader.read(),
-            revision: try reader.read(),
-            members: GroupMembers(
-                voters: try reader.readBrokers(),
-                outgoing: try reader.readBrokers(),
-                learners: try reader.readBrokers()
-            ),
-            commit: try reader.read()
-        )
-    }
+extension MetadataCommand.PartitionGrowth: BinaryCodable {
+    package static let layout = Layout(Self.init, \.topic, \.count, \.assignments)
+}
 
-    fileprivate static func readReassignment(
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> MetadataCommand.PartitionReassignment {
-        MetadataCommand.PartitionReassignment(
-            topic: try reader.readText(),
-            partition: try reader.read(),
-            replicas: try reader.readFlag() ? try reader.readBrokers() : nil
-        )
+extension MetadataCommand.PartitionReassignment: BinaryCodable {
+    package static let layout = Layout(Self.init, \.topic, \.partition, \.replicas)
+}
+
+extension MetadataCommand.ConfigAlteration: BinaryCodable {
+    package static let layout = Layout(Self.init, \.key, \.change)
+}
+
+extension MetadataController.ConfigChange: BinaryCodable {
+    package static let layout = Layout<Self>(cases: [
+        Case(0, .delete),
+        Case(1, Self.set) { if case .set(let value) = $0 { value } else { nil } },
+        Case(2, Self.append) { if case .append(let value) = $0 { value } else { nil } },
+        Case(3, Self.subtract) { if case .subtract(let value) = $0 { value } else { nil } },
+    ])
+}
+
+extension GroupMembersReport: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        \.groupID,
+        \.epoch,
+        \.revision,
+        \.members,
+        \.commit
+    )
+}
+
+extension GroupMembers: BinaryCodable {
+    package static let layout = Layout(Self.init, \.voters, \.outgoing, \.learners)
+}
+
+extension MetadataResult: BinaryCodable {
+    package static let layout = Layout<Self>(cases: [
+        Case(1, Self.outcomes) { if case .outcomes(let outcomes) = $0 { outcomes } else { nil } },
+        Case(2, Self.topics) { if case .topics(let topics) = $0 { topics } else { nil } },
+        Case(3, Self.brokerEpoch) { if case .brokerEpoch(let epoch) = $0 { epoch } else { nil } },
+        Case(4, { .producerIDs(first: $0.0, count: $0.1) }, as: idRange) {
+            if case .producerIDs(let first, let count) = $0 { (first, count) } else { nil }
+        },
+        Case(5, Self.refused) { if case .refused(let outcome) = $0 { outcome } else { nil } },
+        Case(6, Self.act) { if case .act(let id) = $0 { id } else { nil } },
+    ]).version(0)
+
+    /// The first id and the count, whose sum must not overflow.
+    private static let idRange = Layout.pair(Int64.layout, Int64.layout).require(
+        { first, count in first >= 0 && count >= 0 && count <= Int64.max - first },
+        else: { _, count in .invalidLength(count) }
+    )
+}
+
+extension MetadataResult.TopicOutcome: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        \.outcome,
+        \.id,
+        \.partitions,
+        \.replicationFactor
+    )
+}
+
+extension MetadataResult.Outcome: BinaryCodable {
+    package static let layout = Layout(Self.init, \.code, \.shortenedMessage)
+
+    /// A message quotes the request, which may be longer than a text can be.
+    private var shortenedMessage: String? {
+        message.map { $0.utf8.count < 4096 ? $0 : String($0.unicodeScalars.prefix(1000)) + "…" }
     }
 }

@@ -72,4 +72,10 @@ extension ByteReader {
         for _ in 0..<count { list.append(try element(&self)) }
         return list
     }
+
+    package mutating func readTexts() throws(MalformedBytes) -> [String] { try Array(from: &self) }
+
+    package mutating func readOptionalNumber() throws(MalformedBytes) -> Int64? {
+        try Int64.layout.orMinusOne.read(&self)
+    }
 }

@@ -3,10 +3,6 @@ import KafkaWire
 
 /// One change of the cluster's metadata, as the metadata group's log keeps it.
 ///
-/// Layout of a record's value, in the fields of `MetadataFields.swift`:
-///
-///     type u8 | version u8 (0) | fields in the order of the case's labels
-///
 /// What a record of a type and version means never changes; more is said by a new one.
 package enum MetadataRecord: Equatable, Sendable {
     case topic(id: KafkaUUID, name: String)

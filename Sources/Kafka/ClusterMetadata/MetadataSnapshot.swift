@@ -66,15 +66,13 @@ package struct MetadataSnapshotWriter: Sendable {
         var records = ByteWriter(capacity: MetadataSnapshot.pieceBytes + 4096)
         var count: UInt32 = 0
         while records.count < MetadataSnapshot.pieceBytes, let record = nextRecord() {
-            let bytes = record.encoded()
-            records.write(UInt32(bytes.count))
-            records.write(bytes)
+            record.encoded().write(to: &records)
             count += 1
         }
         if case .done = stage, pending.isEmpty { isFinished = true }
         var body = ByteWriter(capacity: records.count + 64)
         body.write(pieces)
-        body.write(flag: isFinished)
+        isFinished.write(to: &body)
         body.write(position.index)
         body.write(position.term)
         body.write(count)
@@ -288,18 +286,14 @@ package struct MetadataSnapshotReader: Sendable {
     }
 
     private static func read(_ bytes: ByteSlice) throws(MalformedBytes) -> Piece {
-        var reader = ByteReader(bytes)
-        try reader.skip(MetadataSnapshot.checkedFrom)
-        let piece = Piece(
-            number: try reader.read(),
-            isLast: try reader.readFlag(),
-            position: .init(index: try reader.read(), term: try reader.read()),
-            records: try reader.readList(elementBytes: 6) { (reader) throws(MalformedBytes) in
-                let count: UInt32 = try reader.read()
-                return try MetadataRecord(decoding: try reader.readSlice(Int(count)))
-            }
-        )
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
-        return piece
+        try pieceLayout.decode(bytes.dropFirst(MetadataSnapshot.checkedFrom))
     }
+
+    private static let pieceLayout = Layout(
+        Piece.init,
+        fields: Field(\.number),
+        Field(\.isLast),
+        Field(\.position, as: Layout(MetadataSnapshot.Position.init, \.index, \.term)),
+        Field(\.records, as: .list(MetadataRecord.layout.sized))
+    )
 }

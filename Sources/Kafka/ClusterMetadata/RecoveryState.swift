@@ -2,43 +2,28 @@ import Bytes
 import KafkaWire
 
 /// A change of the ``RecoveryState``.
-///
-/// Layout: kind u8 (from 1, in the order of the cases) | the case's values.
-package enum RecoveryRecord: Sendable, Equatable {
+package enum RecoveryRecord: Sendable, Equatable, BinaryCodable {
     /// 0 once the topic has that many replicas again.
     case replicationFactor(topicID: KafkaUUID, UInt16)
     case heldPoints([String], awaitsAnother: Bool)
     /// An unclean election in `_schemas`; needs ``FeatureLevel/level4``.
     case schemasElection(epoch: Int32)
 
-    func write(to writer: inout ByteWriter) {
-        switch self {
-        case .replicationFactor(let topicID, let factor):
-            writer.write(UInt8(1))
-            writer.write(topicID)
-            writer.write(factor)
-        case .heldPoints(let points, let awaitsAnother):
-            writer.write(UInt8(2))
-            writer.write(list: points) { $0.write(text: $1) }
-            writer.write(flag: awaitsAnother)
-        case .schemasElection(let epoch):
-            writer.write(UInt8(3))
-            writer.write(epoch)
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.read(UInt8.self) {
-        case 1: self = .replicationFactor(topicID: try reader.readUUID(), try reader.read())
-        case 2:
-            let points = try reader.readList(elementBytes: 2) { (reader) throws(MalformedBytes) in
-                try reader.readText()
+    package static let layout = Layout<Self>(cases: [
+        Case(1, Self.replicationFactor) {
+            if case .replicationFactor(let id, let factor) = $0 { (id, factor) } else { nil }
+        },
+        Case(2, Self.heldPoints) {
+            if case .heldPoints(let points, let awaitsAnother) = $0 {
+                (points, awaitsAnother)
+            } else {
+                nil
             }
-            self = .heldPoints(points, awaitsAnother: try reader.readFlag())
-        case 3: self = .schemasElection(epoch: try reader.read())
-        case let other: throw .unsupportedVersion(Int16(other))
-        }
-    }
+        },
+        Case(3, Self.schemasElection) {
+            if case .schemasElection(let epoch) = $0 { epoch } else { nil }
+        },
+    ])
 }
 
 /// What a cluster remembers of its recoveries from a lost majority.

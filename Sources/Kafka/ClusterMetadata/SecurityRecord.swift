@@ -2,17 +2,7 @@ import Bytes
 import Security
 
 /// One change of users, ACLs or quotas; replaying it twice is the same as once.
-///
-/// Layout, in the fields of `MetadataFields.swift`: kind u8 (from 1, in the order of the cases), then
-///
-///     credential: user text | mechanism i8 | iterations i32 | salt: u16 length and bytes
-///                 | stored key | server key, each as long as the mechanism's digest
-///     removal:    user text | mechanism i8
-///     mark:       user text | flag
-///     ACL:        permission i8 | principal text | host text | operation i8
-///                 | resource type i8 | resource name text | pattern i8
-///     quota:      list of type text, optional name text | key text | flag | value f64 if set
-package enum SecurityRecord: Equatable, Sendable {
+package enum SecurityRecord: Equatable, Sendable, BinaryCodable {
     case credential(user: String, ScramCredential)
     case removeCredential(user: String, ScramMechanism)
     /// See ``UserTable/isBootstrapUser(_:)``.
@@ -22,137 +12,109 @@ package enum SecurityRecord: Equatable, Sendable {
     /// A `nil` value removes the quota.
     case quota(QuotaEntity, QuotaKey, Double?)
 
-    var byteCount: Int {
-        var writer = ByteWriter(capacity: 256)
-        write(to: &writer)
-        return writer.count
-    }
+    var byteCount: Int { encoded().count }
 
-    fileprivate static let leastBytes = 4
-
-    func write(to writer: inout ByteWriter) {
-        switch self {
-        case .credential(let user, let credential):
-            writer.write(UInt8(1))
-            writer.write(text: user)
-            writer.write(credential)
-        case .removeCredential(let user, let mechanism):
-            writer.write(UInt8(2))
-            writer.write(text: user)
-            writer.write(mechanism.rawValue)
-        case .bootstrapMark(let user, let isSuperUser):
-            writer.write(UInt8(3))
-            writer.write(text: user)
-            writer.write(flag: isSuperUser)
-        case .acl(let binding):
-            writer.write(UInt8(4))
-            writer.write(binding)
-        case .removeAcl(let binding):
-            writer.write(UInt8(5))
-            writer.write(binding)
-        case .quota(let entity, let key, let value):
-            writer.write(UInt8(6))
-            writer.write(list: entity.components) { writer, component in
-                writer.write(text: component.type)
-                writer.write(optionalText: component.name)
+    package static let layout = Layout<Self>(cases: [
+        Case(1, Self.credential) {
+            if case .credential(let user, let credential) = $0 { (user, credential) } else { nil }
+        },
+        Case(2, Self.removeCredential) {
+            if case .removeCredential(let user, let mechanism) = $0 {
+                (user, mechanism)
+            } else {
+                nil
             }
-            writer.write(text: key.rawValue)
-            writer.write(flag: value != nil)
-            if let value { writer.write(value) }
-        }
+        },
+        Case(3, Self.bootstrapMark) {
+            if case .bootstrapMark(let user, let isSuper) = $0 { (user, isSuper) } else { nil }
+        },
+        Case(4, Self.acl) { if case .acl(let binding) = $0 { binding } else { nil } },
+        Case(5, Self.removeAcl) { if case .removeAcl(let binding) = $0 { binding } else { nil } },
+        Case(6, Self.quota) {
+            if case .quota(let entity, let key, let value) = $0 {
+                (entity, key, value)
+            } else {
+                nil
+            }
+        },
+    ])
+}
+
+extension ScramCredential: BinaryCodable {
+    /// The mechanism comes first, and determines the length of the keys.
+    package static let layout = Layout(cases: ScramMechanism.allCases.map(credential(of:))) { tag in
+        .unsupportedVersion(Int16(Int8(bitPattern: tag)))
     }
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.read(UInt8.self) {
-        case 1: self = .credential(user: try reader.readText(), try reader.readCredential())
-        case 2: self = .removeCredential(user: try reader.readText(), try reader.readCode())
-        case 3:
-            self = .bootstrapMark(user: try reader.readText(), isSuperUser: try reader.readFlag())
-        case 4: self = .acl(try reader.readBinding())
-        case 5: self = .removeAcl(try reader.readBinding())
-        case 6: self = try reader.readQuota()
-        case let other: throw .unsupportedVersion(Int16(other))
-        }
+    private static func credential(of mechanism: ScramMechanism) -> Case<Self> {
+        let fields = Layout(
+            Self.init,
+            fields: Field(\.mechanism, as: .constant(mechanism)),
+            Field(\.iterations),
+            Field(\.storedSalt, as: .counted(.standard, count: .uint16)),
+            Field(\.storedKey, as: .bytes(count: mechanism.keyBytes)),
+            Field(\.serverKey, as: .bytes(count: mechanism.keyBytes))
+        )
+        return Case(UInt8(mechanism.rawValue), fields) { $0.mechanism == mechanism }
     }
+
+    /// A salt is cut to what its length can express; one that long is refused either way.
+    private var storedSalt: [UInt8] { Array(salt.prefix(Int(UInt16.max))) }
+}
+
+extension AclBinding: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        \.permission,
+        \.principal,
+        \.host,
+        \.operation,
+        \.resourceType,
+        \.resourceName,
+        \.pattern
+    )
+}
+
+extension ScramMechanism: BinaryCodable {}
+extension AclBinding.Permission: BinaryCodable {}
+extension AclBinding.Pattern: BinaryCodable {}
+extension AclOperation: BinaryCodable {}
+extension ResourceType: BinaryCodable {}
+
+extension Principal: BinaryCodable {
+    package static let layout = String.layout.map(
+        { Principal($0) },
+        encoding: \.description,
+        else: { _ in .unexpectedNull(field: "principal type") }
+    )
+}
+
+extension QuotaEntity: BinaryCodable {
+    package static let layout = Layout.list(.pair(String.layout, String?.layout)).map(
+        { try? QuotaEntity(validating: $0) },
+        encoding: \.components,
+        else: { _ in .unexpectedNull(field: "quota") }
+    )
+}
+
+extension QuotaKey: BinaryCodable {
+    package static let layout = String.layout.map(
+        QuotaKey.init(rawValue:),
+        encoding: \.rawValue,
+        else: { _ in .unexpectedNull(field: "quota") }
+    )
 }
 
 extension ByteWriter {
-    package mutating func write(_ records: [SecurityRecord]) {
-        write(list: records) { $1.write(to: &$0) }
-    }
-
-    /// A salt is cut to what its length field can say; one that long is refused either way.
-    mutating func write(_ credential: ScramCredential) {
-        write(credential.mechanism.rawValue)
-        write(credential.iterations)
-        let salt = Array(credential.salt.prefix(Int(UInt16.max)))
-        write(UInt16(salt.count))
-        write(ByteSlice(salt + credential.storedKey + credential.serverKey))
-    }
-
-    fileprivate mutating func write(_ binding: AclBinding) {
-        write(binding.permission.rawValue)
-        write(text: binding.principal.description)
-        write(text: binding.host)
-        write(binding.operation.rawValue)
-        write(binding.resourceType.rawValue)
-        write(text: binding.resourceName)
-        write(binding.pattern.rawValue)
-    }
+    package mutating func write(_ records: [SecurityRecord]) { records.write(to: &self) }
 }
 
 extension ByteReader {
     package mutating func readSecurityRecords() throws(MalformedBytes) -> [SecurityRecord] {
-        try readList(elementBytes: SecurityRecord.leastBytes, SecurityRecord.init(from:))
-    }
-
-    mutating func readCredential() throws(MalformedBytes) -> ScramCredential {
-        let mechanism: ScramMechanism = try readCode()
-        return ScramCredential(
-            mechanism: mechanism,
-            iterations: try read(),
-            salt: try readSlice(Int(try read(UInt16.self))).array,
-            storedKey: try readSlice(mechanism.keyBytes).array,
-            serverKey: try readSlice(mechanism.keyBytes).array
-        )
-    }
-
-    fileprivate mutating func readCode<Code: RawRepresentable<Int8>>() throws(MalformedBytes)
-        -> Code
-    {
-        let raw: Int8 = try read()
-        guard let code = Code(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        return code
+        try Array(from: &self)
     }
 
     package mutating func readPrincipal() throws(MalformedBytes) -> Principal {
-        guard let principal = Principal(try readText()) else {
-            throw .unexpectedNull(field: "principal type")
-        }
-        return principal
-    }
-
-    fileprivate mutating func readBinding() throws(MalformedBytes) -> AclBinding {
-        let permission: AclBinding.Permission = try readCode()
-        let principal = try readPrincipal()
-        return AclBinding(
-            permission,
-            principal,
-            host: try readText(),
-            try readCode(),
-            on: try readCode(),
-            try readText(),
-            pattern: try readCode()
-        )
-    }
-
-    fileprivate mutating func readQuota() throws(MalformedBytes) -> SecurityRecord {
-        let components = try readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
-            (type: try reader.readText(), name: try reader.readOptionalText())
-        }
-        guard let entity = try? QuotaEntity(validating: components),
-            let key = QuotaKey(rawValue: try readText())
-        else { throw .unexpectedNull(field: "quota") }
-        return .quota(entity, key, try readFlag() ? try readDouble() : nil)
+        try Principal(from: &self)
     }
 }

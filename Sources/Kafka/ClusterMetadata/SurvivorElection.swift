@@ -11,7 +11,7 @@ import KafkaProtocol
 /// So its node hosts nothing of the partition until it has reported, however long it is down.
 package struct SurvivorElection: Sendable, Equatable {
     /// The numbers are stored.
-    package enum Stage: UInt8, Sendable {
+    package enum Stage: UInt8, Sendable, BinaryCodable {
         /// The survivor may lead only if it is complete.
         case pending
         /// An operator has accepted the loss of what it lacks.
@@ -54,56 +54,39 @@ extension MetadataImage {
     }
 }
 
-/// Layout: survivor i32, epoch i32, stage u8, the stale brokers.
-extension SurvivorElection {
-    func write(to writer: inout ByteWriter) {
-        writer.write(survivor)
-        writer.write(epoch)
-        writer.write(stage.rawValue)
-        writer.write(brokers: stale)
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        survivor = try reader.read()
-        epoch = try reader.read()
-        let raw: UInt8 = try reader.read()
-        guard let stage = Stage(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        self.stage = stage
-        stale = try reader.readBrokers()
-    }
+extension SurvivorElection: BinaryCodable {
+    package static let layout = Layout(Self.init, \.survivor, \.epoch, \.stage, \.stale)
 }
 
-/// Layout: group u64, node i32, epoch i32, elects u8, and then revision i32, is unclean u8.
-extension SurvivorCommand {
-    func write(to writer: inout ByteWriter) {
-        switch self {
-        case .elect(let groupID, let node, let epoch, _, _),
-            .discarded(let groupID, let node, let epoch):
-            writer.write(groupID)
-            writer.write(node)
-            writer.write(epoch)
-        }
-        guard case .elect(_, _, _, let revision, let isUnclean) = self else {
-            return writer.write(flag: false)
-        }
-        writer.write(flag: true)
-        writer.write(revision)
-        writer.write(flag: isUnclean)
-    }
+/// The common fields come first, and a flag in place of a tag.
+extension SurvivorCommand: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(groupID:node:epoch:election:),
+        fields: Field(\.fields.groupID),
+        Field(\.fields.node),
+        Field(\.fields.epoch),
+        Field(\.fields.election, as: .optional(.pair(.standard, .standard)))
+    )
 
-    static func read(_ reader: inout ByteReader) throws(MalformedBytes) -> SurvivorCommand {
-        let groupID: UInt64 = try reader.read()
-        let node: Int32 = try reader.read()
-        let epoch: Int32 = try reader.read()
-        guard try reader.readFlag() else {
-            return .discarded(groupID: groupID, node: node, epoch: epoch)
+    private init(groupID: UInt64, node: Int32, epoch: Int32, election: (Int32, Bool)?) {
+        guard let (revision, isUnclean) = election else {
+            self = .discarded(groupID: groupID, node: node, epoch: epoch)
+            return
         }
-        return .elect(
+        self = .elect(
             groupID: groupID,
             node: node,
             epoch: epoch,
-            revision: try reader.read(),
-            isUnclean: try reader.readFlag()
+            revision: revision,
+            isUnclean: isUnclean
         )
+    }
+
+    private var fields: (groupID: UInt64, node: Int32, epoch: Int32, election: (Int32, Bool)?) {
+        switch self {
+        case .elect(let groupID, let node, let epoch, let revision, let isUnclean):
+            (groupID, node, epoch, (revision, isUnclean))
+        case .discarded(let groupID, let node, let epoch): (groupID, node, epoch, nil)
+        }
     }
 }

@@ -1,9 +1,10 @@
+import Bytes
 import Platform
 
 /// State that an event, such as a cut-over or a restore, does not carry.
 package struct Difference: Sendable, Hashable {
     /// What applications would notice.
-    package enum Effect: String, Sendable {
+    package enum Effect: String, Sendable, BinaryCodable {
         /// Records, or other state that cannot be made again, stay behind.
         case loses
         /// Consumers pass over records that they have not processed.
@@ -17,7 +18,7 @@ package struct Difference: Sendable, Hashable {
     }
 
     /// How the difference ends.
-    package enum Resolution: String, Sendable {
+    package enum Resolution: String, Sendable, BinaryCodable {
         /// By itself, as the link follows its source, or once the source's writers have stopped.
         case waiting
         /// The operator removes or accepts it.

@@ -1,5 +1,7 @@
+import Bytes
+
 /// A kind of state that a cluster keeps; the raw values are in JSON and in `--accept`.
-package enum StateKind: String, CaseIterable, Sendable {
+package enum StateKind: String, CaseIterable, Sendable, BinaryCodable {
     case records
     /// With its partitions and its configuration.
     case topic

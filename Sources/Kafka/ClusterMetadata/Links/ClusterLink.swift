@@ -1,10 +1,11 @@
+import Bytes
 import KafkaProtocol
 import KafkaWire
 
 /// A link to another cluster, whose topics this one mirrors; it needs ``FeatureLevel/level3``.
 package struct ClusterLink: Sendable, Equatable {
     /// The numbers are stored.
-    package enum State: UInt8, Sendable {
+    package enum State: UInt8, CaseIterable, Sendable {
         case active = 1
         /// Nothing is fetched or followed until the link is resumed.
         case paused = 2
@@ -13,7 +14,7 @@ package struct ClusterLink: Sendable, Equatable {
     }
 
     /// What follows beside records, partitions and positions; the numbers are stored.
-    package enum Extra: UInt8, CaseIterable, Sendable {
+    package enum Extra: UInt8, CaseIterable, Sendable, BinaryCodable {
         case acls = 1
         /// And client metrics subscriptions.
         case quotas = 2

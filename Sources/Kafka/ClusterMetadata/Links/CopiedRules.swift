@@ -45,9 +45,7 @@ package struct CopiedRules: Sendable {
     var records: [LinkRecord] {
         var encoded: [(bytes: [UInt8], record: LinkRecord)] = []
         owners.forEach { key, owner in
-            var writer = ByteWriter(capacity: 128)
-            key.removal.write(to: &writer)
-            encoded.append((writer.finishContiguous().array, .copied(linkID: owner, key.removal)))
+            encoded.append((key.removal.encoded().array, .copied(linkID: owner, key.removal)))
         }
         return encoded.sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }.map(\.record)
     }

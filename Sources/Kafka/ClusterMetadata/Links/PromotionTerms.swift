@@ -40,44 +40,19 @@ extension Difference {
     }
 }
 
-// Layout: started i64 | whole flag | list of texts | list of differences, each its six properties as texts.
-extension PromotionTerms {
-    func write(to writer: inout ByteWriter) {
-        writer.write(startedAt)
-        writer.write(flag: isWholeLink)
-        writer.write(list: accepted) { $0.write(text: $1) }
-        writer.write(list: cancelledBy) { writer, one in
-            let (kind, effect) = (one.kind.rawValue, one.effect.rawValue)
-            for text in [kind, one.name, effect, one.resolution.rawValue, one.detail, one.remedy] {
-                writer.write(text: text)
-            }
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        self.init(
-            startedAt: try reader.read(),
-            isWholeLink: try reader.readFlag(),
-            accepted: try reader.readTexts()
-        )
-        cancelledBy = try reader.readList(elementBytes: 12) { (reader) throws(MalformedBytes) in
-            Difference(
-                try reader.readWord(),
-                try reader.readText(),
-                try reader.readWord(),
-                try reader.readWord(),
-                try reader.readText(),
-                remedy: try reader.readText()
-            )
-        }
-    }
+extension PromotionTerms: BinaryCodable {
+    package static let layout = Layout(Self.init, \.startedAt, \.isWholeLink, \.accepted)
+        .then(\.cancelledBy)
 }
 
-extension ByteReader {
-    fileprivate mutating func readWord<Word: RawRepresentable<String>>() throws(MalformedBytes)
-        -> Word
-    {
-        guard let word = Word(rawValue: try readText()) else { throw .unsupportedVersion(0) }
-        return word
-    }
+extension Difference: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        \.kind,
+        \.name,
+        \.effect,
+        \.resolution,
+        \.detail,
+        \.remedy
+    )
 }

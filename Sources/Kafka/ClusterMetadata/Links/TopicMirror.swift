@@ -1,3 +1,4 @@
+import Bytes
 import KafkaWire
 
 /// What a link knows of one of its topics.
@@ -55,7 +56,7 @@ package struct TopicMirror: Sendable, Equatable {
 /// A cut-over under way; the topics with the same one become writable together.
 package struct Promotion: Sendable, Equatable {
     /// The numbers are stored.
-    package enum Step: UInt8, Sendable {
+    package enum Step: UInt8, Sendable, BinaryCodable {
         /// Still fetched, until the source is idle and both sides agree; can be cancelled.
         case draining = 1
         /// Each partition aborts its open transactions and commits its promotion; no way back.

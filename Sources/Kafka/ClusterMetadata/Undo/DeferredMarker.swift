@@ -6,10 +6,7 @@ import KafkaProtocol
 /// Operators delete a topic that has lost its replicas, and transactions on its name must then go on.
 /// The producer's later markers skip these partitions: they would end its open transaction with the
 /// outcome of another.
-///
-///     producer id i64, producer epoch i16, commits u8, coordinator epoch i32, bumps epoch u8,
-///     a list of partitions i32
-package struct DeferredMarker: Sendable, Equatable {
+package struct DeferredMarker: Sendable, Equatable, BinaryCodable {
     /// Per deletion; the first ones stay, since later ones are mostly of transactions that began after it.
     package static let limit = 1_000
 
@@ -22,24 +19,22 @@ package struct DeferredMarker: Sendable, Equatable {
         (self.marker, self.bumpsEpoch, self.partitions) = (marker, bumpsEpoch, partitions)
     }
 
-    func write(to writer: inout ByteWriter) {
-        writer.write(marker.producer.id)
-        writer.write(marker.producer.epoch)
-        writer.write(flag: marker.outcome == .commit)
-        writer.write(marker.coordinatorEpoch)
-        writer.write(flag: bumpsEpoch)
-        writer.write(list: partitions) { $0.write($1) }
-    }
+    package static let layout = Layout(
+        Self.init(_:bumpsEpoch:partitions:),
+        \.marker,
+        \.bumpsEpoch,
+        \.partitions
+    )
+}
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        marker = TransactionMarker(
-            producer: ProducerIdentity(id: try reader.read(), epoch: try reader.read()),
-            outcome: try reader.readFlag() ? .commit : .abort,
-            coordinatorEpoch: try reader.read()
-        )
-        bumpsEpoch = try reader.readFlag()
-        partitions = try reader.readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
-            try reader.readInt32()
-        }
-    }
+extension TransactionMarker: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(producer:outcome:coordinatorEpoch:),
+        fields: Field(\.producer),
+        Field(
+            \.outcome,
+            as: Bool.layout.map({ $0 ? .commit : .abort }, encoding: { $0 == .commit })
+        ),
+        Field(\.coordinatorEpoch)
+    )
 }

@@ -1,3 +1,4 @@
+import Bytes
 import KafkaWire
 
 /// A deletion that can be undone until it is final.
@@ -80,7 +81,7 @@ package struct UndoAct: Sendable, Equatable {
 }
 
 /// Why an act has left the metadata; the numbers are stored.
-package enum UndoEnding: UInt8, Sendable {
+package enum UndoEnding: UInt8, Sendable, BinaryCodable {
     case undone = 1
     case purged = 2
     case expired = 3
