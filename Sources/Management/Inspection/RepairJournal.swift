@@ -8,12 +8,10 @@ import Platform
 /// New files are first written beside their places, and the originals are linked into the
 /// quarantine. Writing the journal commits the repair: no node starts while it exists, and carrying
 /// it out again after a crash is harmless.
-///
-///     version u8 (1)
-///     paths to replace, then paths to remove: count u32, each a u16 length and bytes
-///     CRC-32C u32 of all before it
 struct RepairJournal {
-    private static let version: UInt8 = 1
+    /// The paths to replace, then those to remove.
+    private static let layout = Layout.pair(paths, paths).version(1).checksummed
+    private static let paths = Layout.list(.shortText)
     private static let maxBytes = 256 << 20
 
     /// Relative to the data directory; each has a staged file until it is replaced.
@@ -38,13 +36,7 @@ struct RepairJournal {
         guard files.exists(journal.path) else { return nil }
         let bytes = try files.readAll(journal.path, limit: maxBytes)
         do throws(MalformedBytes) {
-            var reader = ByteReader(bytes)
-            let version: UInt8 = try reader.read()
-            journal.replaced = try readPaths(&reader)
-            journal.removed = try readPaths(&reader)
-            guard version == Self.version, journal.encoded() == bytes else {
-                throw .invalidLength(Int64(bytes.count))
-            }
+            (journal.replaced, journal.removed) = try layout.decode(bytes)
         } catch {
             throw InspectionError(
                 "\(journal.path) is damaged; move it out of the directory and repair again"
@@ -109,7 +101,7 @@ struct RepairJournal {
 
     func commit() throws(FileError) {
         try syncParents(of: replaced)
-        try files.replaceAtomically(path, with: encoded())
+        try files.replaceAtomically(path, with: Self.layout.encode((replaced, removed)))
     }
 
     func carryOut() throws(FileError) {
@@ -129,31 +121,5 @@ struct RepairJournal {
     private func syncParents(of names: [String]) throws(FileError) {
         let parents = Set(names.map { FileSystem.parent(of: directory + "/" + $0) })
         for parent in parents.sorted() { try files.syncDirectory(parent) }
-    }
-
-    private func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 1024)
-        writer.write(Self.version)
-        for paths in [replaced, removed] {
-            writer.write(UInt32(paths.count))
-            for path in paths {
-                writer.write(UInt16(path.utf8.count))
-                writer.write(ByteSlice(path))
-            }
-        }
-        let body = writer.finishContiguous()
-        var whole = ByteWriter(capacity: body.count + 4)
-        whole.write(body)
-        whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
-        return whole.finishContiguous()
-    }
-
-    private static func readPaths(_ reader: inout ByteReader) throws(MalformedBytes) -> [String] {
-        var paths: [String] = []
-        for _ in 0..<(try reader.readUInt32()) {
-            let length: UInt16 = try reader.read()
-            paths.append(try reader.readUTF8(Int(length)))
-        }
-        return paths
     }
 }

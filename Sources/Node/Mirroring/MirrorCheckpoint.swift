@@ -5,10 +5,7 @@ import KafkaWire
 /// What a partition remembers of the link that writes it, or wrote it last.
 ///
 /// A command carries the whole value.
-///
-///     stage u8, link uuid, origin i64, start i64, source epoch i32, complete at i64,
-///     from stage 1 on a ``MirrorPromotion``, and a ``MirrorHistory`` unless that is empty
-package struct MirrorCheckpoint: Sendable, Equatable {
+package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
     package enum Stage: Sendable, Equatable {
         case copying
         /// No mirrored batch follows, only abort markers.
@@ -56,44 +53,46 @@ package struct MirrorCheckpoint: Sendable, Equatable {
         epoch == 0 && sourceEpoch > 0 ? nil : promotion?.offset
     }
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 64)
-        writer.write(UInt8(isPromoted ? 2 : promotion == nil ? 0 : 1))
-        writer.write(linkID)
-        writer.write(origin)
-        writer.write(start)
-        writer.write(sourceEpoch)
-        writer.write(completeAt)
-        promotion?.write(to: &writer)
-        if history != MirrorHistory() { history.write(to: &writer) }
-        return writer.finishContiguous()
+    /// The tag is the stage, whose promotion follows the other fields.
+    package static let layout = Layout(cases: [
+        Case(0, fields(stage: .constant(.copying))) { $0.stage == .copying },
+        Case(1, fields(stage: promoting(Stage.aborting))) { !$0.isPromoted },
+        Case(2, fields(stage: promoting(Stage.promoted)), where: \.isPromoted),
+    ])
+    .then(\.history, as: historyUnlessEmpty)
+    .require({ $0.origin >= 0 && $0.completeAt >= 0 }, else: { .invalidLength($0.origin) })
+
+    private static let historyUnlessEmpty = Layout.trailing(MirrorHistory.layout).map(
+        { $0 ?? MirrorHistory() },
+        encoding: { $0 == MirrorHistory() ? nil : $0 }
+    )
+
+    private static func fields(stage: Layout<Stage>) -> Layout<Self> {
+        Layout(
+            { Self(linkID: $0, origin: $1, start: $2, completeAt: 0) },
+            \.linkID,
+            \.origin,
+            \.start
+        )
+        .then(\.sourceEpoch)
+        .then(\.completeAt)
+        .then(\.stage, as: stage)
     }
 
-    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        let tag: UInt8 = try reader.read()
-        linkID = try reader.readUUID()
-        origin = try reader.read()
-        start = try reader.read()
-        sourceEpoch = try reader.read()
-        completeAt = try reader.read()
-        switch tag {
-        case 0: break
-        case 1: stage = .aborting(try MirrorPromotion(from: &reader))
-        case 2: stage = .promoted(try MirrorPromotion(from: &reader))
-        default: throw .unsupportedVersion(Int16(tag))
+    private static func promoting(
+        _ stage: @escaping @Sendable (MirrorPromotion) -> Stage
+    ) -> Layout<Stage> {
+        MirrorPromotion.layout.map(stage) {
+            switch $0 {
+            case .aborting(let promotion), .promoted(let promotion): promotion
+            case .copying: preconditionFailure("a mirror that is copying has no promotion")
+            }
         }
-        if reader.remaining > 0 { history = try MirrorHistory(from: &reader) }
-        guard origin >= 0, completeAt >= 0 else { throw .invalidLength(origin) }
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 }
 
 /// What decides whether a mirror may follow its source's log, and its start.
-///
-///     leader epoch i32, diverged at i64, hidden before i64, undone at i64, must compare u8,
-///     doubt before i64, gap from i64, gap to i64
-package struct MirrorHistory: Sendable, Equatable {
+package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     /// An epoch in which the source was found to continue the log; -1 if none is recorded.
     package var leaderEpoch: Int32 = -1
     /// The log's end when the source was last found not to continue it.
@@ -111,36 +110,23 @@ package struct MirrorHistory: Sendable, Equatable {
 
     package init() {}
 
-    fileprivate func write(to writer: inout ByteWriter) {
-        writer.write(leaderEpoch)
-        writer.write(divergedAt)
-        writer.write(hiddenBefore)
-        writer.write(undoneAt)
-        writer.write(UInt8(mustCompare ? 1 : 0))
-        writer.write(doubtBefore)
-        writer.write(gap?.lowerBound ?? 0)
-        writer.write(gap?.upperBound ?? 0)
-    }
+    package static let layout = Layout.constant(Self())
+        .then(\.leaderEpoch)
+        .then(\.divergedAt)
+        .then(\.hiddenBefore)
+        .then(\.undoneAt, as: .standard.nonNegative)
+        .then(\.mustCompare, as: .nonZero)
+        .then(\.doubtBefore)
+        .then(\.gap, as: range)
 
-    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
-        leaderEpoch = try reader.read()
-        divergedAt = try reader.read()
-        hiddenBefore = try reader.read()
-        undoneAt = try reader.read()
-        guard undoneAt >= 0 else { throw .invalidLength(undoneAt) }
-        mustCompare = try reader.read(UInt8.self) != 0
-        doubtBefore = try reader.read()
-        let (first, end): (Int64, Int64) = (try reader.read(), try reader.read())
-        guard 0 <= first, first <= end else { throw .invalidLength(first) }
-        gap = first < end ? first..<end : nil
-    }
+    /// An empty range stands for `nil`.
+    private static let range: Layout<Range<Int64>?> = Layout.pair(Int64.layout, Int64.layout)
+        .require({ 0 <= $0 && $0 <= $1 }, else: { first, _ in .invalidLength(first) })
+        .map({ $0 < $1 ? $0..<$1 : nil }, encoding: { ($0?.lowerBound ?? 0, $0?.upperBound ?? 0) })
 }
 
 /// Where a partition stopped being a mirror, and what that aborted.
-///
-///     offset i64, highest producer id i64, aborted count u32, listed u16,
-///     then per listed transaction: producer id i64, first offset i64
-package struct MirrorPromotion: Sendable, Equatable {
+package struct MirrorPromotion: Sendable, Equatable, BinaryCodable {
     package struct Transaction: Sendable, Equatable {
         package let producerID: Int64
         package let firstOffset: Int64
@@ -162,34 +148,21 @@ package struct MirrorPromotion: Sendable, Equatable {
     /// The oldest ``maxListed`` of them.
     package let aborted: [Transaction]
 
+    package static let layout = Layout(
+        Self.init(offset:highestProducerID:abortedCount:aborted:),
+        fields: Field(\.offset),
+        Field(\.highestProducerID),
+        Field(\.abortedCount, as: .uint32),
+        Field(\.aborted, as: .counted(transaction, count: .uint16))
+    )
+    private static let transaction = Layout(Transaction.init, \.producerID, \.firstOffset)
+}
+
+extension MirrorPromotion {
     package init(offset: Int64, highestProducerID: Int64, aborted: [Transaction]) {
         self.offset = offset
         self.highestProducerID = highestProducerID
         abortedCount = aborted.count
         self.aborted = Array(aborted.prefix(Self.maxListed))
-    }
-
-    package func write(to writer: inout ByteWriter) {
-        writer.write(offset)
-        writer.write(highestProducerID)
-        writer.write(UInt32(abortedCount))
-        writer.write(UInt16(aborted.count))
-        for transaction in aborted {
-            writer.write(transaction.producerID)
-            writer.write(transaction.firstOffset)
-        }
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        offset = try reader.read()
-        highestProducerID = try reader.read()
-        abortedCount = Int(try reader.readUInt32())
-        var listed: [Transaction] = []
-        for _ in 0..<(try reader.readUInt16()) {
-            listed.append(
-                Transaction(producerID: try reader.read(), firstOffset: try reader.read())
-            )
-        }
-        aborted = listed
     }
 }

@@ -42,12 +42,6 @@ package struct MirrorSection: PartitionState {
 
 extension MirrorCheckpoint: FeatureCommand {
     package static var tag: UInt8 { 120 }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        try self.init(decoding: try reader.readSlice(reader.remaining))
-    }
-
-    package func write(to out: inout ByteWriter) { out.write(encoded()) }
 }
 
 extension PartitionLog {

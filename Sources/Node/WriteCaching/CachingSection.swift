@@ -11,27 +11,22 @@ package struct CachedWriteLoss: Sendable, Equatable {
     package let time: Int64
     /// The offsets that the log skips; any record that is missing had one of them.
     package let offsets: Range<Int64>
-
-    fileprivate func write(to out: inout ByteWriter) {
-        out.write(time)
-        out.write(offsets.lowerBound)
-        out.write(UInt32(offsets.count))
-    }
 }
 
-extension CachedWriteLoss {
-    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
-        time = try reader.read()
-        let (first, count): (Int64, UInt32) = (try reader.read(), try reader.read())
-        guard time >= 0, (0..<1 << 62).contains(first), count <= Int32.max else {
-            throw .invalidLength(first)
-        }
-        offsets = first..<first + Int64(count)
-    }
+extension CachedWriteLoss: BinaryCodable {
+    /// The time, the first offset and the number of offsets.
+    package static let layout = Layout.pair(Int64.layout, .pair(Int64.layout, .uint32))
+        .require(
+            { time, run in time >= 0 && (0..<1 << 62).contains(run.0) && run.1 <= Int32.max },
+            else: { _, run in .invalidLength(run.0) }
+        )
+        .map(
+            { time, run in Self(time: time, offsets: run.0..<run.0 + Int64(run.1)) },
+            encoding: { ($0.time, ($0.offsets.lowerBound, $0.offsets.count)) }
+        )
 }
 
-/// Layout: kind u8; for a loss its time i64, first offset i64 and number of offsets u32.
-package enum CachingCommand: FeatureCommand, Equatable {
+package enum CachingCommand: FeatureCommand, Equatable, BinaryCodable {
     case turnOff
     case turnOn
     /// The first entry of a leader that may lack committed entries.
@@ -40,26 +35,12 @@ package enum CachingCommand: FeatureCommand, Equatable {
 
     package static var tag: UInt8 { 160 }
 
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.read(UInt8.self) {
-        case 0: self = .turnOff
-        case 1: self = .turnOn
-        case 2: self = .suspectLoss
-        case 3: self = .recordLoss(try CachedWriteLoss(from: &reader))
-        case let kind: throw .unsupportedVersion(Int16(kind))
-        }
-    }
-
-    package func write(to out: inout ByteWriter) {
-        switch self {
-        case .turnOff: out.write(UInt8(0))
-        case .turnOn: out.write(UInt8(1))
-        case .suspectLoss: out.write(UInt8(2))
-        case .recordLoss(let loss):
-            out.write(UInt8(3))
-            loss.write(to: &out)
-        }
-    }
+    package static let layout = Layout<Self>(cases: [
+        Case(0, .turnOff),
+        Case(1, .turnOn),
+        Case(2, .suspectLoss),
+        Case(3, Self.recordLoss) { if case .recordLoss(let loss) = $0 { loss } else { nil } },
+    ])
 }
 
 /// Whether a partition's replicas may cache writes, and what that has cost; from feature level 4 on.

@@ -8,10 +8,7 @@ import Platform
 
 /// What one stopped node has of the cluster: enough for every survivor to make the same plan.
 ///
-/// Layout, in the fields of `MetadataFields.swift`:
-///
-///     CRC-32C u32 of the rest | version u8 (0) | cluster id | node i32 | directory id
-///     highest term u64 | replicas | the metadata's snapshot records, each a u32 length and bytes
+/// Its file has a CRC-32C u32 of the rest, a version u8 (0), and the fields.
 package struct SurvivorState {
     /// How far a replica's log goes; the metadata's has the zero topic id.
     struct Replica {
@@ -38,6 +35,7 @@ package struct SurvivorState {
     }
 
     static let maxBytes = 256 << 20
+    private static let snapshot = Layout.list(MetadataRecord.layout.sized)
 
     let clusterID: String
     let nodeID: Int32
@@ -73,23 +71,15 @@ package struct SurvivorState {
     func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 4096)
         writer.write(UInt8(0))
-        writer.write(text: clusterID)
+        clusterID.write(to: &writer)
         writer.write(nodeID)
         writer.write(directoryID)
         writer.write(highestTerm)
-        writer.write(list: replicas) { writer, replica in
-            writer.write(replica.key.topicID)
-            writer.write(replica.key.index)
-            writer.write(replica.term)
-            writer.write(replica.index)
-            writer.write(replica.endOffset)
-            writer.write(replica.condition.rawValue)
-        }
-        writer.write(list: MetadataRecord.snapshot(of: image, at: .init(index: 0, term: 0))) {
-            let bytes = $1.encoded()
-            $0.write(UInt32(bytes.count))
-            $0.write(bytes)
-        }
+        replicas.write(to: &writer)
+        Self.snapshot.write(
+            MetadataRecord.snapshot(of: image, at: .init(index: 0, term: 0)),
+            &writer
+        )
         let body = writer.finishContiguous()
         var whole = ByteWriter(capacity: body.count + 4)
         whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
@@ -103,36 +93,30 @@ package struct SurvivorState {
         guard stored == bytes.dropFirst(4).withUnsafeBytes({ CRC32C.checksum($0) }),
             try reader.read(UInt8.self) == 0
         else { throw InspectionError("its checksum or version does not match") }
-        clusterID = try reader.readText()
+        clusterID = try String(from: &reader)
         nodeID = try reader.read()
         directoryID = try reader.readUUID()
         highestTerm = try reader.read()
-        replicas = try reader.readList(elementBytes: 45) { (reader) throws(MalformedBytes) in
-            Replica(
-                key: .init(topicID: try reader.readUUID(), index: try reader.read()),
-                term: try reader.read(),
-                index: try reader.read(),
-                endOffset: try reader.read(),
-                condition: try reader.readCondition()
-            )
-        }
-        let records = try reader.readList(elementBytes: 6) { (reader) throws(MalformedBytes) in
-            try MetadataRecord(decoding: try reader.readSlice(Int(try reader.readUInt32())))
-        }
-        image = try MetadataImage(log: records)
+        replicas = try Array(from: &reader)
+        image = try MetadataImage(log: try Self.snapshot.read(&reader))
     }
 }
 
-extension ByteReader {
-    fileprivate mutating func readCondition() throws(MalformedBytes)
-        -> SurvivorState.Replica.Condition
-    {
-        let value: UInt8 = try read()
-        guard let condition = SurvivorState.Replica.Condition(rawValue: value) else {
-            throw .invalidLength(Int64(value))
-        }
-        return condition
-    }
+extension SurvivorState.Replica: BinaryCodable {
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\.key, as: Layout(Key.init, \.topicID, \.index)),
+        Field(\.term),
+        Field(\.index),
+        Field(\.endOffset),
+        Field(\.condition, as: knownCondition)
+    )
+
+    private static let knownCondition = UInt8.layout.map(
+        Condition.init(rawValue:),
+        encoding: \.rawValue,
+        else: { .invalidLength(Int64($0)) }
+    )
 }
 
 extension PartitionInspection {

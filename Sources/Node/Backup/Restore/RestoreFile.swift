@@ -20,11 +20,7 @@ package struct RestoreError: Error, CustomStringConvertible {
 }
 
 /// What `chronik-server restore` leaves in a data directory; it is removed once the restore is done.
-///
-///     version u8 = 1 | url text | point text | highest owner u32 | restores users flag
-///     CRC-32C u32 of all before it
 package struct RestoreFile: Sendable, Equatable {
-    private static let version: UInt8 = 1
     private static let maxBytes = 256 << 10
 
     let url: String
@@ -34,22 +30,16 @@ package struct RestoreFile: Sendable, Equatable {
     /// Whether the command could decrypt users, so that a start without the key is a mistake.
     var restoresUsers = false
 
+    private static let layout = Layout(Self.init, \.url, \.point, \.highestOwner, \.restoresUsers)
+        .version(1)
+        .checksummed
+
     static func path(in directory: String) -> String {
         directory + "/" + DirectoryLayout.restoreName
     }
 
     func write(in directory: String, _ files: FileSystem) throws(FileError) {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(Self.version)
-        writer.write(text: url)
-        writer.write(text: point)
-        writer.write(highestOwner)
-        writer.write(flag: restoresUsers)
-        let body = writer.finishContiguous()
-        var whole = ByteWriter(capacity: body.count + 4)
-        whole.write(body)
-        whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
-        try files.replaceAtomically(Self.path(in: directory), with: whole.finishContiguous())
+        try files.replaceAtomically(Self.path(in: directory), with: Self.layout.encode(self))
     }
 
     /// `nil` for a directory that was not prepared.
@@ -57,28 +47,12 @@ package struct RestoreFile: Sendable, Equatable {
         let path = path(in: directory)
         guard files.exists(path) else { return nil }
         let bytes = try files.readAll(path, limit: maxBytes)
-        guard let file = try? decode(bytes) else {
+        guard let file = try? layout.decode(bytes), file.highestOwner < .max else {
             throw RestoreError(
                 "\(path) is damaged or of a later version; delete it if the cluster has its topics"
                     + " already, or else run `chronik-server restore` for an empty directory"
             )
         }
-        return file
-    }
-
-    private static func decode(_ bytes: ByteSlice) throws(MalformedBytes) -> RestoreFile? {
-        var reader = ByteReader(bytes)
-        guard try reader.read(UInt8.self) == version else { return nil }
-        let file = RestoreFile(
-            url: try reader.readText(),
-            point: try reader.readText(),
-            highestOwner: try reader.read(),
-            restoresUsers: try reader.readFlag()
-        )
-        let checksum = bytes.prefix(bytes.count - reader.remaining)
-            .withUnsafeBytes { CRC32C.checksum($0) }
-        guard try reader.readUInt32() == checksum, reader.remaining == 0, file.highestOwner < .max
-        else { return nil }
         return file
     }
 

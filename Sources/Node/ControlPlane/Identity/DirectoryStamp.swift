@@ -16,11 +16,8 @@ package struct Witness: Sendable, Equatable {
 }
 
 /// What a node says to one peer about both their data directories, before any Raft message.
-///
-/// Layout: the properties in their order, an absent id as zero, the witness behind a flag. Later
-/// releases may add fields at the end.
 struct DirectoryStamp: Sendable, Equatable {
-    enum Stage: UInt8, Sendable {
+    enum Stage: UInt8, Sendable, BinaryCodable {
         /// It had no metadata log when the process started, and is not registered.
         case empty
         case unregistered
@@ -110,50 +107,26 @@ struct DirectoryStamp: Sendable, Equatable {
     }
 }
 
-extension DirectoryStamp {
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(cluster ?? .zero)
-        writer.write(directory)
-        writer.write(stage.rawValue)
-        writer.write(epoch)
-        lineage.write(to: &writer)
-        writer.write(highestTerm)
-        writer.write(nodeCount)
-        writer.write(registeredPeer ?? .zero)
-        writer.write(flag: witness != nil)
-        witness?.write(to: &writer)
-        return writer.finishContiguous()
-    }
+extension DirectoryStamp: BinaryCodable {
+    /// Later releases may add fields at the end.
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\.cluster, as: zeroIfAbsent),
+        Field(\.directory),
+        Field(\.stage),
+        Field(\.epoch),
+        Field(\.lineage),
+        Field(\.highestTerm),
+        Field(\.nodeCount),
+        Field(\.registeredPeer, as: zeroIfAbsent),
+        Field(\.witness)
+    ).ignoringTrailingBytes
 
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        cluster = try reader.readUUID().unlessZero
-        directory = try reader.readUUID()
-        let number: UInt8 = try reader.read()
-        guard let stage = Stage(rawValue: number) else { throw .unsupportedVersion(Int16(number)) }
-        self.stage = stage
-        epoch = try reader.read()
-        lineage = try Lineage(from: &reader)
-        highestTerm = try reader.read()
-        nodeCount = try reader.read()
-        registeredPeer = try reader.readUUID().unlessZero
-        if try reader.readFlag() { witness = try Witness(from: &reader) }
-    }
+    private static let zeroIfAbsent = KafkaUUID.layout.map(\.unlessZero, encoding: { $0 ?? .zero })
 }
 
-extension Witness {
-    func write(to writer: inout ByteWriter) {
-        writer.write(directory)
-        writer.write(epoch)
-        position.write(to: &writer)
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        directory = try reader.readUUID()
-        epoch = try reader.read()
-        position = try Lineage.Position(from: &reader)
-    }
+extension Witness: BinaryCodable {
+    package static let layout = Layout(Self.init, \.directory, \.epoch, \.position)
 }
 
 extension KafkaUUID {

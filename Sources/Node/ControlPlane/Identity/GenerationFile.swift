@@ -32,49 +32,41 @@ package struct GenerationRecord: Sendable, Equatable {
     }
 }
 
-extension GenerationRecord {
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 512)
-        writer.write(directory)
-        writer.write(epoch)
-        lineage.write(to: &writer)
-        writer.write(flag: rollback != nil)
-        if let rollback {
-            writer.write(rollback.fence.rawValue)
-            writer.write(rollback.onlyPeer ?? -1)
-            writer.write(rollback.firstLaterGroup ?? 0)
-            writer.write(flag: rollback.hadServed)
-        }
-        writer.write(list: witnesses.sorted { $0.key < $1.key }) { writer, entry in
-            writer.write(entry.key)
-            entry.value.write(to: &writer)
-        }
-        return writer.finishContiguous()
-    }
-
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        directory = try reader.readUUID()
-        epoch = try reader.read()
-        lineage = try Lineage(from: &reader)
-        if try reader.readFlag() {
-            let fence: UInt64 = try reader.read()
-            let peer: Int32 = try reader.read()
-            let group: UInt64 = try reader.read()
-            guard fence <= Int32.max else { throw .invalidLength(-1) }
-            rollback = Rollback(
-                fence: Term(fence),
-                onlyPeer: peer < 0 ? nil : peer,
-                firstLaterGroup: group == 0 ? nil : group,
-                hadServed: try reader.readFlag()
+extension GenerationRecord: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.directory),
+        Field(\.epoch),
+        Field(\.lineage),
+        Field(\.rollback),
+        Field(
+            \.witnesses,
+            as: entries.map(
+                { Dictionary($0) { first, _ in first } },
+                encoding: { $0.sorted { $0.key < $1.key } }
             )
-        }
-        let entries = try reader.readList(elementBytes: 44) { (reader) throws(MalformedBytes) in
-            (try reader.read(Int32.self), try Witness(from: &reader))
-        }
-        guard entries.count <= Self.maxWitnesses else { throw .invalidLength(Int64(entries.count)) }
-        witnesses = Dictionary(entries) { first, _ in first }
-    }
+        )
+    ).ignoringTrailingBytes
+
+    private static let entries = Layout.list(.pair(Int32.layout, Witness.layout))
+        .require({ $0.count <= maxWitnesses }, else: { .invalidLength(Int64($0.count)) })
+}
+
+extension Rollback: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.fence, as: term),
+        Field(\.onlyPeer, as: Int32.layout.orNegative),
+        Field(
+            \.firstLaterGroup,
+            as: UInt64.layout.map({ $0 == 0 ? nil : $0 }, encoding: { $0 ?? 0 })
+        ),
+        Field(\.hadServed)
+    )
+
+    private static let term = UInt64.layout
+        .require({ $0 <= Int32.max }, else: { _ in .invalidLength(-1) })
+        .map({ Term($0) }, encoding: \.rawValue)
 }
 
 /// The file `generation`; every method blocks.

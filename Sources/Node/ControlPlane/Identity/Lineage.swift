@@ -20,7 +20,7 @@ package struct Lineage: Sendable, Equatable {
     /// More generations than a directory reaches in a century.
     private static let leap: UInt64 = 1 << 32
     /// Leaves space for a leap, whatever a disk or a peer says.
-    fileprivate static let maxGeneration: UInt64 = 1 << 62
+    private static let maxGeneration: UInt64 = 1 << 62
 
     /// Every state up to this generation counts as an ancestor.
     private var floor: UInt64 = 0
@@ -63,37 +63,25 @@ package struct Lineage: Sendable, Equatable {
     }
 }
 
-extension Lineage {
-    func write(to writer: inout ByteWriter) {
-        writer.write(floor)
-        writer.write(list: branches) { $1.write(to: &$0) }
-    }
+extension Lineage: BinaryCodable {
+    package static let layout = Layout.constant(Self())
+        .then(\.floor, as: generation)
+        .then(\.branches)
+        .require(
+            { $0.branches.count <= maxBranches },
+            else: { .invalidLength(Int64($0.branches.count)) }
+        )
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        floor = try reader.readGeneration()
-        branches = try reader.readList(elementBytes: 16, Position.init(from:))
-        guard branches.count <= Self.maxBranches else {
-            throw .invalidLength(Int64(branches.count))
-        }
-    }
+    fileprivate static let generation = UInt64.layout.require(
+        { $0 <= maxGeneration },
+        else: { _ in .invalidLength(-1) }
+    )
 }
 
-extension Lineage.Position {
-    func write(to writer: inout ByteWriter) {
-        writer.write(branch)
-        writer.write(generation)
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        branch = try reader.read()
-        generation = try reader.readGeneration()
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readGeneration() throws(MalformedBytes) -> UInt64 {
-        let generation: UInt64 = try read()
-        guard generation <= Lineage.maxGeneration else { throw .invalidLength(-1) }
-        return generation
-    }
+extension Lineage.Position: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.branch),
+        Field(\.generation, as: Lineage.generation)
+    )
 }

@@ -12,13 +12,6 @@ package struct MemberList: Sendable, Equatable {
         package let raft: SocketAddress
         /// Zero once an operator has given the directory up.
         package let directoryID: KafkaUUID
-
-        func write(to writer: inout ByteWriter) {
-            writer.write(id)
-            writer.write(text: raft.host)
-            writer.write(raft.port)
-            writer.write(directoryID)
-        }
     }
 
     /// Of two lists, the one with the higher version is the later; 0 if nothing is known.
@@ -59,36 +52,25 @@ package struct MemberList: Sendable, Equatable {
         let (own, others) = (directories, other.directories)
         return !own.isEmpty && !others.isEmpty && own.isDisjoint(with: others)
     }
-
-    func write(to writer: inout ByteWriter) {
-        writer.write(version)
-        writer.write(list: members) { $1.write(to: &$0) }
-        writer.write(list: removed) { $1.write(to: &$0) }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        version = try reader.read()
-        members = try reader.readList(elementBytes: 24, Member.read)
-        removed = try reader.readList(elementBytes: 20, RemovedNode.init(from:))
-    }
 }
 
-extension MemberList.Member {
-    static func read(_ reader: inout ByteReader) throws(MalformedBytes) -> Self {
-        let id: Int32 = try reader.read()
-        guard id >= 0 else { throw .invalidLength(Int64(id)) }
-        return Self(
-            id: id,
-            raft: SocketAddress(host: try reader.readText(), port: try reader.read()),
-            directoryID: try reader.readUUID()
-        )
-    }
+extension MemberList: BinaryCodable {
+    package static let layout = Layout.constant(Self()).then(\.version).then(\.members).then(
+        \.removed
+    )
+}
+
+extension MemberList.Member: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.id, as: .standard.nonNegative),
+        Field(\.raft, as: Layout(SocketAddress.init(host:port:), \.host, \.port)),
+        Field(\.directoryID)
+    )
 }
 
 /// What a node sends to one that it is not linked with.
-///
-/// Layout: version u8 (0) | cluster id, none if unknown | caller | is joining | list.
-package struct MemberRequest: Sendable, Equatable {
+package struct MemberRequest: Sendable, Equatable, BinaryCodable {
     var clusterID: String?
     /// With a zero directory id before the caller has a directory: it only asks.
     var caller: MemberList.Member
@@ -96,31 +78,12 @@ package struct MemberRequest: Sendable, Equatable {
     var isJoining: Bool
     var list: MemberList
 
-    package func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(UInt8(0))
-        writer.write(optionalText: clusterID)
-        caller.write(to: &writer)
-        writer.write(flag: isJoining)
-        list.write(to: &writer)
-        return writer.finishContiguous()
-    }
+    package static let layout = Layout(Self.init, \.clusterID, \.caller, \.isJoining, \.list)
+        .version(0)
+        .ignoringTrailingBytes
 }
 
-extension MemberRequest {
-    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        let version: UInt8 = try reader.read()
-        guard version == 0 else { throw .unsupportedVersion(Int16(version)) }
-        clusterID = try reader.readOptionalText()
-        caller = try MemberList.Member.read(&reader)
-        isJoining = try reader.readFlag()
-        list = try MemberList(from: &reader)
-    }
-}
-
-/// Layout: kind u8, then a ``ClusterDescription`` (0), a text (1, 2) or nothing (3).
-package enum MemberResponse: Sendable, Equatable {
+package enum MemberResponse: Sendable, Equatable, BinaryCodable {
     case cluster(ClusterDescription)
     /// Asking again may help.
     case unavailable(String)
@@ -130,43 +93,19 @@ package enum MemberResponse: Sendable, Equatable {
     /// The caller has another `cluster.name`, so the response says nothing about its own cluster.
     case otherName(String)
 
-    package func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        switch self {
-        case .cluster(let cluster):
-            writer.write(UInt8(0))
-            cluster.write(to: &writer)
-        case .unavailable(let reason):
-            writer.write(UInt8(1))
-            writer.write(text: reason)
-        case .refused(let reason):
-            writer.write(UInt8(2))
-            writer.write(text: reason)
-        case .removed: writer.write(UInt8(3))
-        case .otherName(let reason):
-            writer.write(UInt8(4))
-            writer.write(text: reason)
-        }
-        return writer.finishContiguous()
-    }
-
-    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        switch try reader.read(UInt8.self) {
-        case 0: self = .cluster(try ClusterDescription(from: &reader))
-        case 1: self = .unavailable(try reader.readText())
-        case 2: self = .refused(try reader.readText())
-        case 3: self = .removed
-        case 4: self = .otherName(try reader.readText())
-        case let kind: throw .unsupportedVersion(Int16(kind))
-        }
-    }
+    package static let layout = Layout<Self>(cases: [
+        Case(0, Self.cluster) { if case .cluster(let cluster) = $0 { cluster } else { nil } },
+        Case(1, Self.unavailable) { if case .unavailable(let reason) = $0 { reason } else { nil } },
+        Case(2, Self.refused) { if case .refused(let reason) = $0 { reason } else { nil } },
+        Case(3, .removed),
+        Case(4, Self.otherName) { if case .otherName(let reason) = $0 { reason } else { nil } },
+    ]).ignoringTrailingBytes
 }
 
 /// What a node that joins needs to know; also the content of the file `members`.
 ///
-/// Layout: cluster id | default replication factor i16 | list. The file has a CRC-32C before it.
-package struct ClusterDescription: Sendable, Equatable {
+/// The file has a CRC-32C before it.
+package struct ClusterDescription: Sendable, Equatable, BinaryCodable {
     package static let fileName = "members"
 
     package var clusterID: String
@@ -179,21 +118,18 @@ package struct ClusterDescription: Sendable, Equatable {
         self.list = list
     }
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        clusterID = try reader.readText()
-        defaultReplicationFactor = try reader.read()
-        list = try MemberList(from: &reader)
-        // It goes into handshakes and into a line of `meta.properties`.
-        guard (1...255).contains(clusterID.utf8.count),
-            !clusterID.utf8.contains(where: { $0 < 32 }),
-            defaultReplicationFactor > 0
-        else { throw .invalidLength(Int64(clusterID.utf8.count)) }
-    }
+    package static let layout = Layout(
+        Self.init(clusterID:defaultReplicationFactor:list:),
+        \.clusterID,
+        \.defaultReplicationFactor,
+        \.list
+    )
+    .require(\.isValid) { .invalidLength(Int64($0.clusterID.utf8.count)) }
 
-    func write(to writer: inout ByteWriter) {
-        writer.write(text: clusterID)
-        writer.write(defaultReplicationFactor)
-        list.write(to: &writer)
+    /// The cluster id goes into handshakes and into a line of `meta.properties`.
+    private var isValid: Bool {
+        (1...255).contains(clusterID.utf8.count) && !clusterID.utf8.contains { $0 < 32 }
+            && defaultReplicationFactor > 0
     }
 
     /// `nil` if the file is missing or damaged: the metadata and the other nodes know the same.
@@ -209,9 +145,7 @@ package struct ClusterDescription: Sendable, Equatable {
     }
 
     package func write(in directory: String, _ files: FileSystem) throws(FileError) {
-        var body = ByteWriter(capacity: 256)
-        write(to: &body)
-        let checked = body.finishContiguous()
+        let checked = encoded()
         var whole = ByteWriter(capacity: checked.count + 4)
         whole.write(checked.withUnsafeBytes { CRC32C.checksum($0) })
         whole.write(checked)

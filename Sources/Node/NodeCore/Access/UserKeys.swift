@@ -8,54 +8,21 @@ import Security
 /// They travel under ``PrivateTag/userKeys``. The request has the ``digest`` of the keys that the link
 /// knows, or nothing, so that they are sent and audited only after a change.
 package struct UserKeys: Sendable, Equatable {
-    /// Layout: kind u8 (from 1, in the order of the cases) | the case's values, where keys are
-    /// anonymous u8 | every user flag | restored flag | list of security records.
-    package enum Response: Sendable, Equatable {
+    package enum Response: Sendable, Equatable, BinaryCodable {
         case keys(UserKeys)
         case unchanged
         /// With a clause that says why.
         case withheld(String)
 
-        package var bytes: ByteSlice {
-            var writer = ByteWriter(capacity: 1_024)
-            switch self {
-            case .keys(let keys):
-                writer.write(UInt8(1))
-                writer.write(keys.administrators.anonymous.rawValue)
-                writer.write(flag: keys.administrators.includesEveryUser)
-                writer.write(flag: keys.isRestored)
-                writer.write(keys.credentials)
-            case .unchanged: writer.write(UInt8(2))
-            case .withheld(let reason):
-                writer.write(UInt8(3))
-                writer.write(text: reason)
-            }
-            return writer.finishContiguous()
-        }
+        package static let layout = Layout<Self>(cases: [
+            Case(1, Self.keys) { if case .keys(let keys) = $0 { keys } else { nil } },
+            Case(2, .unchanged),
+            Case(3, Self.withheld) { if case .withheld(let reason) = $0 { reason } else { nil } },
+        ]).ignoringTrailingBytes
 
-        package init(_ bytes: ByteSlice) throws(MalformedBytes) {
-            var reader = ByteReader(bytes)
-            switch try reader.read(UInt8.self) {
-            case 1:
-                let code: UInt8 = try reader.read()
-                guard let anonymous = UserAdministrators.Anonymous(rawValue: code) else {
-                    throw .unsupportedVersion(Int16(code))
-                }
-                self = .keys(
-                    UserKeys(
-                        administrators: UserAdministrators(
-                            anonymous: anonymous,
-                            includesEveryUser: try reader.readFlag()
-                        ),
-                        isRestored: try reader.readFlag(),
-                        credentials: try reader.readSecurityRecords()
-                    )
-                )
-            case 2: self = .unchanged
-            case 3: self = .withheld(try reader.readText())
-            case let other: throw .unsupportedVersion(Int16(other))
-            }
-        }
+        package var bytes: ByteSlice { encoded() }
+
+        package init(_ bytes: ByteSlice) throws(MalformedBytes) { try self.init(decoding: bytes) }
     }
 
     package let administrators: UserAdministrators
@@ -88,7 +55,7 @@ package struct UserKeys: Sendable, Equatable {
 /// Who may create users on a cluster, beside those who were chosen for it.
 package struct UserAdministrators: Sendable, Equatable {
     /// Where a client may do so without a login; the numbers travel.
-    package enum Anonymous: UInt8, Sendable {
+    package enum Anonymous: UInt8, Sendable, BinaryCodable {
         case nowhere = 0
         case onSomeListeners = 1
         case everywhere = 2
@@ -129,4 +96,16 @@ extension Authorizer {
             includesEveryUser: mayAlter(Principal(user: ""))
         )
     }
+}
+
+extension UserKeys: BinaryCodable {
+    package static let layout = Layout(Self.init, \.administrators, \.isRestored, \.credentials)
+}
+
+extension UserAdministrators: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(anonymous:includesEveryUser:),
+        \.anonymous,
+        \.includesEveryUser
+    )
 }

@@ -133,33 +133,26 @@ package struct TrustedTime: Sendable, Equatable {
     }
 }
 
-/// Layout: version u8 (1), then as i64 time, reference, step, wait, ages from and acceptance, then
-/// lacks downtime u8.
-extension TrustedTime {
-    package func write(to writer: inout ByteWriter) {
-        writer.write(UInt8(1))
-        for field in [time, reference, step, wait, agesFrom, acceptance] { writer.write(field) }
-        writer.write(UInt8(lacksDowntime ? 1 : 0))
-    }
+extension TrustedTime: BinaryCodable {
+    package static let layout = Layout.constant(Self(reference: 0))
+        .then(\.time, as: timeLayout)
+        .then(\.reference, as: timeLayout)
+        .then(\.step, as: timeLayout)
+        .then(\.wait, as: timeLayout)
+        .then(\.agesFrom, as: timeLayout)
+        .then(\.acceptance, as: timeLayout)
+        .then(\.lacksDowntime, as: UInt8.layout.map({ $0 == 1 }, encoding: { $0 ? 1 : 0 }))
+        .version(1)
+        .require({ $0.step >= 0 && (0...day).contains($0.wait) }, else: { .invalidLength($0.wait) })
 
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        let version: UInt8 = try reader.read()
-        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
-        time = try reader.readTime()
-        reference = try reader.readTime()
-        step = try reader.readTime()
-        wait = try reader.readTime()
-        agesFrom = try reader.readTime()
-        acceptance = try reader.readTime()
-        lacksDowntime = try reader.read(UInt8.self) == 1
-        guard step >= 0, (0...Self.day).contains(wait) else { throw .invalidLength(wait) }
-    }
+    package static let timeLayout = Int64.layout.require(
+        { range.contains($0) },
+        else: { .invalidLength($0) }
+    )
 }
 
 extension ByteReader {
     package mutating func readTime() throws(MalformedBytes) -> Int64 {
-        let time = try readInt64()
-        guard TrustedTime.range.contains(time) else { throw .invalidLength(time) }
-        return time
+        try TrustedTime.timeLayout.read(&self)
     }
 }

@@ -4,9 +4,7 @@ import KafkaProtocol
 /// A leader's decision on compaction, as a Raft entry carries it.
 ///
 /// Applying it moves offsets forward only, so a repeated or outdated command changes nothing.
-///
-///     up to i64, drop before i64, clean everywhere i64, time i64
-package struct CompactionCommand: Sendable, Equatable {
+package struct CompactionCommand: Sendable, Equatable, BinaryCodable {
     /// Below this offset only the last record of each key stays.
     package var upTo: Offset
     /// Below this offset tombstones go.
@@ -23,17 +21,13 @@ package struct CompactionCommand: Sendable, Equatable {
         self.time = time
     }
 
-    package func write(to writer: inout ByteWriter) {
-        for offset in [upTo, dropBefore, cleanEverywhere] { writer.write(offset.rawValue) }
-        writer.write(time)
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        upTo = Offset(try reader.read())
-        dropBefore = Offset(try reader.read())
-        cleanEverywhere = Offset(try reader.read())
-        time = try reader.read()
-    }
+    package static let layout = Layout(
+        Self.init(upTo:dropBefore:cleanEverywhere:time:),
+        \.upTo,
+        \.dropBefore,
+        \.cleanEverywhere,
+        \.time
+    )
 }
 
 /// What a partition remembers of compaction: the decisions, and how far this replica has come.

@@ -2,10 +2,7 @@ import Bytes
 import KafkaProtocol
 
 /// A change of what a partition hides; from feature level 4 on.
-///
-///     kind u8, then for 1 (hide) act i64, first offset i64, end offset i64;
-///     for 2 (reveal) and 3 (finalize) u16 count, acts i64
-package enum HidingCommand: Sendable, Equatable {
+package enum HidingCommand: Sendable, Equatable, BinaryCodable {
     /// Moves the visible start to the end of `offsets`, which begin at the leader's visible start.
     case hide(act: Int64, offsets: Range<Offset>)
     /// The acts are undone: their records return, and they hide nothing later.
@@ -13,30 +10,15 @@ package enum HidingCommand: Sendable, Equatable {
     /// The acts are final: what they hide when this is applied is deleted.
     case finalize(acts: [Int64])
 
-    package func write(to out: inout ByteWriter) {
-        switch self {
-        case .hide(let act, let offsets):
-            out.write(UInt8(1))
-            HiddenRecords.Entry(act: act, offsets: offsets).write(to: &out)
-        case .reveal(let acts):
-            out.write(UInt8(2))
-            out.write(acts: acts)
-        case .finalize(let acts):
-            out.write(UInt8(3))
-            out.write(acts: acts)
-        }
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.read(UInt8.self) {
-        case 1:
-            let entry = try HiddenRecords.Entry(from: &reader)
-            self = .hide(act: entry.act, offsets: entry.offsets)
-        case 2: self = .reveal(acts: try reader.readActs())
-        case 3: self = .finalize(acts: try reader.readActs())
-        case let kind: throw .unsupportedVersion(Int16(kind))
-        }
-    }
+    package static let layout = Layout<Self>(cases: [
+        Case(1, Self.hide, as: .standard, .hidden) {
+            if case .hide(let act, let offsets) = $0 { (act, offsets) } else { nil }
+        },
+        Case(2, Self.reveal, as: .acts) { if case .reveal(let acts) = $0 { acts } else { nil } },
+        Case(3, Self.finalize, as: .acts) {
+            if case .finalize(let acts) = $0 { acts } else { nil }
+        },
+    ])
 }
 
 /// The records of a partition that are deleted for clients, and kept while that can be undone.
@@ -44,10 +26,6 @@ package enum HidingCommand: Sendable, Equatable {
 /// The same on every replica at the same Raft index, but for ``droppedBefore``. A checkpoint may hold
 /// it as of a later entry than its segments, so it ignores entries that it has applied before, and
 /// its offsets may lie beyond the log's end until the replay has caught up.
-///
-///     version u8 = 1, Raft index u64, deleted before i64, dropped before i64,
-///     entries: u16 count, each act i64, first offset i64, end offset i64
-///     revealed acts: u16 count, each i64
 package struct HiddenRecords: Sendable, Equatable {
     package struct Entry: Sendable, Equatable {
         package let act: Int64
@@ -127,76 +105,58 @@ package struct HiddenRecords: Sendable, Equatable {
     }
 
     /// `nil` for a log that has never had a command.
-    func encoded() -> ByteSlice? {
-        guard self != Self() else { return nil }
-        var out = ByteWriter(capacity: 32 + 24 * entries.count + 8 * revealed.count)
-        out.write(UInt8(1))
-        out.write(raftIndex)
-        out.write(deletedBefore.rawValue)
-        out.write(droppedBefore.rawValue)
-        out.write(UInt16(entries.count))
-        for entry in entries { entry.write(to: &out) }
-        out.write(acts: revealed)
-        return out.finishContiguous()
-    }
+    func encoded() -> ByteSlice? { self == Self() ? nil : Self.layout.encode(self) }
 
     init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        let version: UInt8 = try reader.read()
-        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
-        raftIndex = try reader.read()
-        deletedBefore = try reader.readHiddenOffset()
-        droppedBefore = try reader.readHiddenOffset()
-        for _ in 0..<(try reader.readActCount()) {
-            let entry = try Entry(from: &reader)
-            guard entry.act > entries.last?.act ?? .min else { throw .invalidLength(entry.act) }
-            entries.append(entry)
+        self = try Self.layout.decode(bytes)
+        if let (_, entry) = zip([.min] + entries.map(\.act), entries).first(where: { $1.act <= $0 })
+        {
+            throw .invalidLength(entry.act)
         }
-        revealed = try reader.readActs()
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
         end = end(without: [])
     }
+
+    private static let layout = Layout.constant(Self())
+        .then(\.raftIndex)
+        .then(\.deletedBefore, as: .hidden)
+        .then(\.droppedBefore, as: .hidden)
+        .then(\.entries, as: .counted(entry, count: .acts))
+        .then(\.revealed, as: .acts)
+        .version(1)
+
+    private static let entry = Layout(
+        Entry.init,
+        fields: Field(\.act),
+        Field(\.offsets, as: .hidden)
+    )
 }
 
-extension HiddenRecords.Entry {
-    fileprivate func write(to out: inout ByteWriter) {
-        out.write(act)
-        out.write(offsets.lowerBound.rawValue)
-        out.write(offsets.upperBound.rawValue)
-    }
-
-    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
-        act = try reader.read()
-        let (first, end) = (try reader.readHiddenOffset(), try reader.readHiddenOffset())
-        guard first <= end else { throw .invalidLength(end.rawValue) }
-        offsets = first..<end
-    }
+extension Layout<Offset> {
+    fileprivate static let hidden = standard.require(
+        { (0..<1 << 62).contains($0.rawValue) },
+        else: { .invalidLength($0.rawValue) }
+    )
 }
 
-extension ByteWriter {
-    fileprivate mutating func write(acts: [Int64]) {
-        precondition(acts.count <= HiddenRecords.maxActs, "a list of \(acts.count) acts")
-        write(UInt16(acts.count))
-        for act in acts { write(act) }
-    }
+extension Layout<Range<Offset>> {
+    fileprivate static let hidden = Layout<(Offset, Offset)>.pair(.hidden, .hidden).map(
+        { first, end in first <= end ? first..<end : nil },
+        encoding: { (offsets: Range<Offset>) in (offsets.lowerBound, offsets.upperBound) },
+        else: { _, end in .invalidLength(end.rawValue) }
+    )
 }
 
-extension ByteReader {
-    fileprivate mutating func readHiddenOffset() throws(MalformedBytes) -> Offset {
-        let offset = try readInt64()
-        guard (0..<1 << 62).contains(offset) else { throw .invalidLength(offset) }
-        return Offset(offset)
-    }
-
-    fileprivate mutating func readActCount() throws(MalformedBytes) -> Int {
-        let count = Int(try readUInt16())
-        guard count <= HiddenRecords.maxActs else { throw .invalidLength(Int64(count)) }
+extension Layout<Int> {
+    fileprivate static let acts = uint16.map { count in
+        count <= HiddenRecords.maxActs ? count : nil
+    } encoding: { (count: Int) in
+        precondition(count <= HiddenRecords.maxActs, "a list of \(count) acts")
         return count
+    } else: { count in
+        .invalidLength(Int64(count))
     }
+}
 
-    fileprivate mutating func readActs() throws(MalformedBytes) -> [Int64] {
-        var acts: [Int64] = []
-        for _ in 0..<(try readActCount()) { acts.append(try readInt64()) }
-        return acts
-    }
+extension Layout<[Int64]> {
+    fileprivate static let acts = counted(Int64.layout, count: .acts)
 }

@@ -3,7 +3,7 @@ import Bytes
 /// Identifies an object that holds records, or a part of a recovery point; never used twice.
 ///
 ///     incarnation u32, writer u64, sequence u64
-package struct ObjectName: Sendable, Hashable, Comparable {
+package struct ObjectName: Sendable, Hashable, Comparable, BinaryCodable {
     package static let prefix = "data/"
 
     /// Counts the clusters that have owned the prefix; each restore begins the next.
@@ -37,15 +37,10 @@ package struct ObjectName: Sendable, Hashable, Comparable {
             < (right.incarnation, right.writer, right.sequence)
     }
 
-    package func write(to out: inout ByteWriter) {
-        out.write(incarnation)
-        out.write(writer)
-        out.write(sequence)
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        incarnation = try reader.read()
-        writer = try reader.read()
-        sequence = try reader.read()
-    }
+    package static let layout = Layout(
+        Self.init(incarnation:writer:sequence:),
+        \.incarnation,
+        \.writer,
+        \.sequence
+    )
 }

@@ -6,11 +6,7 @@ import Platform
 #endif
 
 /// A partition as a recovery point has it: its state at one offset, and where its records are.
-///
-///     version u8 = 1, is complete u8, extents, a self-contained ``Checkpoint`` without segments
 package struct PartitionManifest: Sendable, Equatable {
-    private static let version: UInt8 = 1
-
     /// Offsets, epochs, producers, transactions, features and sections; no Raft index or `remote`.
     package private(set) var state = Checkpoint()
     /// Exactly ``offsets``, without a break; offsets that were not uploaded have no content.
@@ -101,24 +97,33 @@ package struct PartitionManifest: Sendable, Equatable {
         return (first, rest)
     }
 
-    package func encoded() -> ByteSlice {
-        var out = ByteWriter(capacity: 256 + 72 * extents.count)
-        out.write(Self.version)
-        out.write(UInt8(isComplete ? 1 : 0))
-        extents.write(to: &out)
-        out.write(state.encoded(.level2, isSelfContained: true))
-        return out.finishContiguous()
+}
+
+extension PartitionManifest: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(isComplete:extents:state:),
+        fields: Field(\.isComplete, as: .nonZero),
+        Field(\.extents, as: .extents),
+        Field(\.state, as: checkpoint)
+    )
+    .version(1)
+    .require(\.coversOffsets) { .invalidLength($0.state.logEndOffset.rawValue) }
+
+    /// Self-contained and without segments; it ends the bytes.
+    private static let checkpoint = Layout<Checkpoint>(minimumSize: 0) { state, writer in
+        writer.write(state.encoded(.level2, isSelfContained: true))
+    } read: { (reader) throws(MalformedBytes) in
+        try Checkpoint(decoding: try reader.readSlice(reader.remaining), in: nil)
     }
 
-    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        let version: UInt8 = try reader.read()
-        guard version == Self.version else { throw .unsupportedVersion(Int16(version)) }
-        isComplete = try reader.read(UInt8.self) != 0
-        extents = try [RemoteExtent](from: &reader)
-        state = try Checkpoint(decoding: try reader.readSlice(reader.remaining), in: nil)
-        guard extents.first?.offsets.lowerBound ?? state.logEndOffset == state.logStartOffset,
-            extents.last?.offsets.upperBound ?? state.logStartOffset == state.logEndOffset
-        else { throw .invalidLength(state.logEndOffset.rawValue) }
+    private init(isComplete: Bool, extents: [RemoteExtent], state: Checkpoint) {
+        self.isComplete = isComplete
+        self.extents = extents
+        self.state = state
+    }
+
+    private var coversOffsets: Bool {
+        extents.first?.offsets.lowerBound ?? state.logEndOffset == state.logStartOffset
+            && extents.last?.offsets.upperBound ?? state.logStartOffset == state.logEndOffset
     }
 }

@@ -50,6 +50,15 @@ package struct RemoteExtent: Sendable, Equatable {
     }
 }
 
+extension Layout<[RemoteExtent]> {
+    /// A log may have millions of extents, so they are coded directly.
+    static let extents = Layout(minimumSize: 4) { extents, writer in
+        extents.write(to: &writer)
+    } read: { (reader) throws(MalformedBytes) in
+        try [RemoteExtent](from: &reader)
+    }
+}
+
 extension [RemoteExtent] {
     package func write(to out: inout ByteWriter) {
         out.write(UInt32(count))

@@ -4,7 +4,7 @@ import KafkaProtocol
 /// A leader's report that extents are in the bucket, as a Raft entry carries it.
 ///
 ///     term i32, log start i64, extents
-package struct UploadCommand: Sendable, Equatable {
+package struct UploadCommand: Sendable, Equatable, BinaryCodable {
     /// The term in which the upload began.
     package var term: LeaderEpoch
     /// The leader's; before a log is tiered, each replica applies retention by itself.
@@ -18,17 +18,12 @@ package struct UploadCommand: Sendable, Equatable {
         self.extents = extents
     }
 
-    package func write(to out: inout ByteWriter) {
-        out.write(term.rawValue)
-        out.write(logStart.rawValue)
-        extents.write(to: &out)
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        term = LeaderEpoch(try reader.read())
-        logStart = Offset(try reader.read())
-        extents = try [RemoteExtent](from: &reader)
-    }
+    package static let layout = Layout(
+        Self.init(term:logStart:extents:),
+        fields: Field(\.term),
+        Field(\.logStart),
+        Field(\.extents, as: .extents)
+    )
 }
 
 /// What the bucket holds of a partition: the same on every replica at the same Raft index.

@@ -3,8 +3,6 @@ import LogStorage
 import Platform
 
 /// A root's reference to one of its objects under `data/`, with the checksums to read it by.
-///
-///     name, bytes u32, CRC-32C u32, bytes of the head u32, CRC-32C of the head u32
 package struct PartReference: Sendable, Equatable {
     package let name: ObjectName
     package let byteCount: Int
@@ -12,7 +10,9 @@ package struct PartReference: Sendable, Equatable {
     /// A part begins with its ``ObjectUsage``, which is all that collection reads.
     private let headBytes: Int
     private let headChecksum: UInt32
+}
 
+extension PartReference {
     init(_ name: ObjectName, _ body: ObjectBody, headBytes: Int) {
         self.name = name
         byteCount = body.bytes.count
@@ -66,22 +66,18 @@ package struct PartReference: Sendable, Equatable {
         }
         return bytes
     }
+}
 
-    package func write(to out: inout ByteWriter) {
-        name.write(to: &out)
-        for number in [UInt32(byteCount), checksum, UInt32(headBytes), headChecksum] {
-            out.write(number)
-        }
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        name = try ObjectName(from: &reader)
-        byteCount = Int(try reader.readUInt32())
-        checksum = try reader.read()
-        headBytes = Int(try reader.readUInt32())
-        headChecksum = try reader.read()
-        guard byteCount <= RecoveryPart.maxBytes, headBytes <= byteCount else {
-            throw .invalidLength(Int64(byteCount))
-        }
-    }
+extension PartReference: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(name:byteCount:checksum:headBytes:headChecksum:),
+        fields: Field(\.name),
+        Field(\.byteCount, as: .uint32),
+        Field(\.checksum),
+        Field(\.headBytes, as: .uint32),
+        Field(\.headChecksum)
+    ).require(
+        { $0.byteCount <= RecoveryPart.maxBytes && $0.headBytes <= $0.byteCount },
+        else: { .invalidLength(Int64($0.byteCount)) }
+    )
 }

@@ -5,11 +5,7 @@ import LogStorage
 
 /// Some of the partitions and consumer groups that one node led at a recovery point's cut.
 ///
-///     ``ObjectUsage``, which begins with the version
-///     partitions: list of topic id, index i32, u32 length and ``PartitionManifest``
-///     groups: list of id, partition i32, offsets: list of topic, topic id, partition i32,
-///         offset i64, leader epoch i32, metadata; each text is a u32 length and UTF-8
-///     only if there are share groups: list of place among the groups u32, u32 length and topics
+/// Its object has the usage, the partitions and the groups, and then any share groups' topics.
 package struct RecoveryPart: Sendable, Equatable {
     package struct Partition: Sendable, Equatable {
         package var topicID: KafkaUUID
@@ -89,32 +85,12 @@ package struct RecoveryPart: Sendable, Equatable {
         var out = ByteWriter(capacity: 4096)
         usage.write(to: &out)
         let headBytes = out.count
-        out.write(list: partitions) { out, partition in
-            out.write(partition.topicID)
-            out.write(partition.index)
-            out.write(sized: partition.manifest.encoded())
-        }
-        out.write(list: groups) { out, group in
-            out.write(longText: group.id)
-            out.write(group.partition)
-            out.write(list: group.offsets) { out, saved in
-                out.write(longText: saved.topic)
-                out.write(saved.topicID)
-                out.write(saved.partition)
-                out.write(saved.offset)
-                out.write(saved.leaderEpoch)
-                out.write(longText: saved.metadata)
-            }
-        }
+        partitions.write(to: &out)
+        groups.write(to: &out)
         let shares = groups.enumerated().compactMap { place, group in
             group.shareTopics.map { (place, $0) }
         }
-        if !shares.isEmpty {
-            out.write(list: shares) { out, share in
-                out.write(UInt32(share.0))
-                out.write(sized: share.1)
-            }
-        }
+        if !shares.isEmpty { Self.shares.write(shares, &out) }
         let body = ObjectBody(out.finishContiguous())
         return (body, PartReference(name, body, headBytes: headBytes))
     }
@@ -122,24 +98,10 @@ package struct RecoveryPart: Sendable, Equatable {
     package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         usage = try ObjectUsage(from: &reader)
-        partitions = try reader.readList(elementBytes: 24) { (reader) throws(MalformedBytes) in
-            Partition(
-                topicID: try reader.readUUID(),
-                index: try reader.read(),
-                manifest: try PartitionManifest(decoding: try reader.readSized())
-            )
-        }
-        var groups = try reader.readList(elementBytes: 12) { (reader) throws(MalformedBytes) in
-            Group(
-                id: try reader.readLongText(),
-                partition: try reader.read(),
-                offsets: try reader.readList(elementBytes: 40, Self.readOffset)
-            )
-        }
+        partitions = try Array(from: &reader)
+        var groups = try [Group](from: &reader)
         if reader.remaining > 0 {
-            let shares = try reader.readList(elementBytes: 8) { (reader) throws(MalformedBytes) in
-                (Int(try reader.readUInt32()), try reader.readSized())
-            }
+            let shares = try Self.shares.read(&reader)
             guard !shares.isEmpty else { throw .invalidLength(0) }
             for (place, topics) in shares {
                 guard place < groups.count else { throw .invalidLength(Int64(place)) }
@@ -150,30 +112,37 @@ package struct RecoveryPart: Sendable, Equatable {
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 
-    private static func readOffset(
-        _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> SavedOffset {
-        SavedOffset(
-            topic: try reader.readLongText(),
-            topicID: try reader.readUUID(),
-            partition: try reader.read(),
-            offset: try reader.read(),
-            leaderEpoch: try reader.read(),
-            metadata: try reader.readLongText()
-        )
-    }
+    /// Each share group's place among the groups, and its topics.
+    private static let shares = Layout.list(.pair(.uint32, ByteSlice.layout))
 }
 
-extension ByteWriter {
-    /// A client's string that is not UTF-8 grows up to threefold, beyond what a u16 can count.
-    fileprivate mutating func write(longText text: String) {
-        write(UInt32(text.utf8.count))
-        write(utf8: text)
-    }
+extension RecoveryPart.Partition: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.topicID),
+        Field(\.index),
+        Field(\.manifest, as: .standard.sized)
+    )
 }
 
-extension ByteReader {
-    fileprivate mutating func readLongText() throws(MalformedBytes) -> String {
-        try readUTF8(Int(try readUInt32()))
-    }
+/// A client's string that is not UTF-8 grows up to threefold, beyond what a u16 can count.
+extension RecoveryPart.Group: BinaryCodable {
+    package static let layout = Layout(
+        { Self(id: $0, partition: $1, offsets: $2) },
+        fields: Field(\.id, as: .longText),
+        Field(\.partition),
+        Field(\.offsets)
+    )
+}
+
+extension RecoveryPart.SavedOffset: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.topic, as: .longText),
+        Field(\.topicID),
+        Field(\.partition),
+        Field(\.offset),
+        Field(\.leaderEpoch),
+        Field(\.metadata, as: .longText)
+    )
 }

@@ -6,13 +6,6 @@ import LogStorage
 import Platform
 
 /// The root of a recovery point, `points/<id>`: written last, so the point exists once it does.
-///
-///     magic u32 "CHRP", version u8 = 1, id, time i64, cluster id text, nodes u32, highest epoch i32,
-///     predecessors: list of ids
-///     topics: list of name text, id, partitions u32, is tiered flag, bytes i64
-///     metadata: a ``PartReference``; parts: list of those
-///     log defaults: list of key text, value text
-///     CRC-32C u32 of all before it
 package struct RecoveryPoint: Sendable, Equatable {
     package struct Topic: Sendable, Equatable {
         package var name: String
@@ -33,7 +26,6 @@ package struct RecoveryPoint: Sendable, Equatable {
     }
 
     private static let magic: UInt32 = 0x4348_5250
-    private static let version: UInt8 = 1
     private static let maxBytes = 256 << 20
     /// Keys under `points/`.
     private static let maxListed = 100_000
@@ -118,7 +110,7 @@ package struct RecoveryPoint: Sendable, Equatable {
         var reader = ByteReader(try await metadata.download(from: source))
         var snapshot = MetadataSnapshotReader()
         do {
-            while try !snapshot.append(try reader.readSized()) {}
+            while try !snapshot.append(try ByteSlice(from: &reader)) {}
             return (try snapshot.finish().image, try SavedUsers(from: &reader, in: metadata.name))
         } catch {
             throw source.error(.damaged, metadata.name.key, "unreadable metadata (\(error))")
@@ -137,77 +129,60 @@ package struct RecoveryPoint: Sendable, Equatable {
     ) -> (body: ObjectBody, reference: PartReference) {
         var snapshot = MetadataSnapshotWriter(image.withoutUsers, at: .init(index: 0, term: 0))
         var out = ByteWriter(capacity: MetadataSnapshot.pieceBytes)
-        while let piece = snapshot.next() { out.write(sized: piece) }
+        while let piece = snapshot.next() { piece.write(to: &out) }
         SavedUsers(image.users, key: key, in: name).write(to: &out)
         let body = ObjectBody(out.finishContiguous())
         return (body, PartReference(name, body, headBytes: 0))
     }
 
-    package func encoded() -> ObjectBody {
-        var out = ByteWriter(capacity: 1024)
-        out.write(Self.magic)
-        out.write(Self.version)
-        id.write(to: &out)
-        out.write(time)
-        out.write(text: clusterID)
-        out.write(UInt32(nodeCount))
-        out.write(highestEpoch)
-        out.write(list: predecessors) { $1.write(to: &$0) }
-        out.write(list: topics + keptTopics) { out, topic in
-            out.write(text: topic.name)
-            out.write(topic.id)
-            out.write(UInt32(topic.partitions))
-            out.write(flag: topic.isTiered)
-            out.write(Int64(topic.byteCount))
-        }
-        metadata.write(to: &out)
-        out.write(list: parts) { $1.write(to: &$0) }
-        out.write(list: logDefaults.sorted { $0.key < $1.key }) { out, entry in
-            out.write(text: entry.key)
-            out.write(text: entry.value)
-        }
-        let checked = ObjectBody(out.finishContiguous())
-        var whole = ByteWriter(capacity: checked.bytes.count + 4)
-        whole.write(checked.bytes)
-        whole.write(checked.checksum)
-        return ObjectBody(whole.finishContiguous())
-    }
+    package func encoded() -> ObjectBody { ObjectBody(Self.layout.encode(self)) }
 
     package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        guard bytes.count > 4 else { throw .truncated(needed: 5, available: bytes.count) }
-        let checked = ObjectBody(bytes.prefix(bytes.count - 4))
-        var reader = ByteReader(checked.bytes)
-        guard checked.checksum == bytes.loadBigEndian(at: bytes.count - 4),
-            try reader.readUInt32() == Self.magic
-        else { throw .invalidLength(Int64(bytes.count)) }
-        let version: UInt8 = try reader.read()
-        guard version == Self.version else { throw .unsupportedVersion(Int16(version)) }
-        id = try RecoveryPointID(from: &reader)
-        time = try reader.read()
-        guard time.magnitude < 1 << 62 else { throw .invalidLength(time) }
-        clusterID = try reader.readText()
-        nodeCount = Int(try reader.readUInt32())
-        highestEpoch = try reader.read()
-        predecessors = try reader.readList(elementBytes: 12, RecoveryPointID.init(from:))
-        topics = try reader.readList(elementBytes: 31) { (reader) throws(MalformedBytes) in
-            Topic(
-                name: try reader.readText(),
-                id: try reader.readUUID(),
-                partitions: Int(try reader.readUInt32()),
-                isTiered: try reader.readFlag(),
-                byteCount: Int(try reader.readInt64())
-            )
-        }
-        keptTopics = topics.filter { MetadataImage.isKept($0.name) }
-        topics.removeAll { MetadataImage.isKept($0.name) }
-        metadata = try PartReference(from: &reader)
-        parts = try reader.readList(elementBytes: 36, PartReference.init(from:))
-        let defaults = try reader.readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
-            (try reader.readText(), try reader.readText())
-        }
-        logDefaults = Dictionary(defaults) { first, _ in first }
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+        self = try Self.layout.decode(bytes)
     }
+
+    private static let layout = Layout(
+        { id, time, clusterID, nodeCount, highestEpoch, predecessors, topics, metadata in
+            var point = Self(
+                id: id,
+                time: time,
+                clusterID: clusterID,
+                nodeCount: nodeCount,
+                metadata: metadata
+            )
+            (point.highestEpoch, point.predecessors) = (highestEpoch, predecessors)
+            point.topics = topics.filter { !MetadataImage.isKept($0.name) }
+            point.keptTopics = topics.filter { MetadataImage.isKept($0.name) }
+            return point
+        },
+        fields: Field(\Self.id),
+        Field(
+            \Self.time,
+            as: .standard.require({ $0.magnitude < 1 << 62 }, else: { .invalidLength($0) })
+        ),
+        Field(\Self.clusterID),
+        Field(\Self.nodeCount, as: .uint32),
+        Field(\Self.highestEpoch),
+        Field(\Self.predecessors),
+        Field({ (point: Self) in point.topics + point.keptTopics }),
+        Field(\Self.metadata)
+    )
+    .then(\.parts)
+    .then(\.logDefaults)
+    .version(1)
+    .prefixed(by: magic) { .invalidLength(Int64($0)) }
+    .checksummed
+}
+
+extension RecoveryPoint.Topic: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.name),
+        Field(\.id),
+        Field(\.partitions, as: .uint32),
+        Field(\.isTiered),
+        Field(\.byteCount, as: .int64)
+    )
 }
 
 extension ObjectSource {
@@ -221,18 +196,5 @@ extension ObjectSource {
             key,
             "the recovery point has format version \(version); use the release that wrote it"
         )
-    }
-}
-
-extension ByteWriter {
-    mutating func write(sized bytes: ByteSlice) {
-        write(UInt32(bytes.count))
-        write(bytes)
-    }
-}
-
-extension ByteReader {
-    mutating func readSized() throws(MalformedBytes) -> ByteSlice {
-        try readSlice(Int(try readUInt32()))
     }
 }

@@ -3,7 +3,9 @@ import Bytes
 /// Names a recovery point, as `<incarnation>-<number>`; a later point has a larger one.
 ///
 ///     incarnation u32, number u64
-package struct RecoveryPointID: Sendable, Hashable, Comparable, LosslessStringConvertible {
+package struct RecoveryPointID: Sendable, Hashable, Comparable, LosslessStringConvertible,
+    BinaryCodable
+{
     package static let prefix = "points/"
     private static let hidingSuffix = ".restored"
 
@@ -54,13 +56,5 @@ package struct RecoveryPointID: Sendable, Hashable, Comparable, LosslessStringCo
         (left.incarnation, left.number) < (right.incarnation, right.number)
     }
 
-    package func write(to out: inout ByteWriter) {
-        out.write(incarnation)
-        out.write(number)
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        incarnation = try reader.read()
-        number = try reader.read()
-    }
+    package static let layout = Layout(Self.init(incarnation:number:), \.incarnation, \.number)
 }

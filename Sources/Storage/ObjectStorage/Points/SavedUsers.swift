@@ -28,24 +28,21 @@ package struct SavedUsers: Sendable {
         let records = users.records
         (count, isPresent) = (users.count, !records.isEmpty)
         guard isPresent, let key else { return }
-        var writer = ByteWriter(capacity: 4096)
-        writer.write(records)
-        encrypted = key.encrypt(writer.finishContiguous().array, context: context)
+        encrypted = key.encrypt(records.encoded().array, context: context)
     }
 
     init(from reader: inout ByteReader, in object: ObjectName) throws(MalformedBytes) {
         context = Array(object.key.utf8)
         guard reader.remaining > 0 else { return }
         (count, isPresent) = (Int(try reader.readUInt32()), true)
-        if try reader.readFlag() { encrypted = try reader.readSized().array }
+        encrypted = try ByteSlice?(from: &reader)?.array
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 
     func write(to writer: inout ByteWriter) {
         guard isPresent else { return }
         writer.write(UInt32(count))
-        writer.write(flag: encrypted != nil)
-        if let encrypted { writer.write(sized: ByteSlice(encrypted)) }
+        encrypted.map { ByteSlice($0) }.write(to: &writer)
     }
 
     /// The object has passed its checksum, so a failure to decrypt means another key.
@@ -54,7 +51,7 @@ package struct SavedUsers: Sendable {
         guard let key else { return .needsKey }
         guard let plaintext = key.decrypt(encrypted, context: context) else { return .wrongKey }
         var reader = ByteReader(ByteSlice(plaintext))
-        guard let records = try? reader.readSecurityRecords() else { return .wrongKey }
+        guard let records = try? [SecurityRecord](from: &reader) else { return .wrongKey }
         return .records(records)
     }
 }

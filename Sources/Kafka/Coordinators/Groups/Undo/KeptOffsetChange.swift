@@ -3,14 +3,11 @@ import ClusterMetadata
 import KafkaMessages
 
 /// One record of ``KeptOffsets``; from feature level 4 on.
-///
-///     key    type i16, group, topic id
-///     value  version i16, tag u8, then the case's values in their order
 struct KeptOffsetChange {
     /// What has become of a deleted topic's offsets in one shard.
     struct Status: Equatable {
         /// The numbers are stored.
-        enum Stage: UInt8 {
+        enum Stage: UInt8, BinaryCodable {
             case kept = 1
             /// Dropped to free memory.
             case lost = 2
@@ -44,59 +41,41 @@ struct KeptOffsetChange {
     let action: Action
 
     var record: CoordinatorRecord {
-        var key = ByteWriter(capacity: 64)
-        key.write(Self.keyType)
-        key.write(clientText: group)
-        key.write(topicID)
-        var value = ByteWriter(capacity: 64)
-        value.write(Int16(0))
-        switch action {
-        case .keep(let name, let act):
-            value.write(UInt8(1))
-            value.write(text: name)
-            value.write(act)
-        case .restore(let name):
-            value.write(UInt8(2))
-            value.write(text: name)
-        case .offset(let partition, let entry, let act):
-            value.write(UInt8(3))
-            value.write(partition)
-            entry.offset.write(to: &value)
-            value.write(entry.position)
-            value.write(act)
-        case .status(let status):
-            value.write(UInt8(4))
-            value.write(status.act)
-            value.write(status.stage.rawValue)
-            value.write(status.time)
-        }
-        return CoordinatorRecord(key: key.finishContiguous(), value: value.finishContiguous())
+        CoordinatorRecord(
+            key: Layout.pair(Int16.layout, Self.keyLayout).encode((Self.keyType, (group, topicID))),
+            value: action.encoded()
+        )
     }
+
+    /// The group and the topic id.
+    private static let keyLayout = Layout.pair(.longText, KafkaUUID.layout)
 }
 
 extension KeptOffsetChange {
     /// Reads a record whose key, after its type, is in `key`.
     init(key: inout ByteReader, value: ByteSlice?) throws(MalformedBytes) {
-        (group, topicID) = (try key.readClientText(), try key.readUUID())
-        var reader = ByteReader(value ?? ByteSlice())
-        let version = try reader.readInt16()
-        guard version == 0 else { throw .unsupportedVersion(version) }
-        switch try reader.read(UInt8.self) {
-        case 1: action = .keep(name: try reader.readText(), act: try reader.read())
-        case 2: action = .restore(name: try reader.readText())
-        case 3:
-            action = .offset(
-                partition: try reader.read(),
-                .init(offset: try CommittedOffset(from: &reader), position: try reader.read()),
-                act: try reader.read()
-            )
-        case 4:
-            let (act, code) = (try reader.readInt64(), try reader.read(UInt8.self))
-            guard let stage = Status.Stage(rawValue: code) else {
-                throw .unsupportedVersion(Int16(code))
-            }
-            action = .status(Status(act: act, stage: stage, time: try reader.read()))
-        case let tag: throw .unsupportedVersion(Int16(tag))
-        }
+        (group, topicID) = try Self.keyLayout.read(&key)
+        action = try Action(decoding: value ?? ByteSlice())
     }
+}
+
+extension KeptOffsetChange.Action: BinaryCodable {
+    static let layout = Layout<Self>(cases: [
+        Case(1, Self.keep) { if case .keep(let name, let act) = $0 { (name, act) } else { nil } },
+        Case(2, Self.restore) { if case .restore(let name) = $0 { name } else { nil } },
+        Case(3, Self.offset) {
+            if case .offset(let index, let entry, let act) = $0 { (index, entry, act) } else { nil }
+        },
+        Case(4, Self.status) { if case .status(let status) = $0 { status } else { nil } },
+    ])
+    .prefixed(by: Int16(0)) { .unsupportedVersion($0) }
+    .ignoringTrailingBytes
+}
+
+extension KeptOffsetChange.Status: BinaryCodable {
+    static let layout = Layout(Self.init, \.act, \.stage, \.time)
+}
+
+extension OffsetTable.Entry: BinaryCodable {
+    static let layout = Layout(Self.init, \.offset, \.position)
 }

@@ -31,7 +31,7 @@ package struct SavedDelivery: Sendable, Equatable {
 /// A change of one group's positions, with the positions before it.
 package struct PositionAct: Sendable, Equatable {
     /// The numbers are stored.
-    package enum Kind: UInt8, Sendable {
+    package enum Kind: UInt8, Sendable, BinaryCodable {
         case reset = 1
         case offsetDeletion = 2
         case groupDeletion = 3
@@ -96,10 +96,6 @@ extension PositionAct.Position {
 }
 
 /// The records of an act; from feature level 4 on. Each adds its positions, and a tombstone ends the act.
-///
-///     key    type i16, group, number i64
-///     value  version i16, kind u8, share flag, principal, time i64, distance i64, then a list of:
-///            topic, topic id, partition i32, tag u8, and an offset (1) or a delivery state (2)
 extension PositionAct {
     static let keyType: Int16 = 106
     /// Of one record, unless a single position has more.
@@ -112,42 +108,20 @@ extension PositionAct {
     var tombstone: CoordinatorRecord { Self.tombstone(number, of: group) }
 
     var records: [CoordinatorRecord] {
-        var parts: [[(key: Place, value: Position)]] = [[]]
+        var empty = self
+        empty.positions = [:]
+        var parts = [empty]
         var bytes = 0
-        for position in sortedPositions {
+        for (place, position) in sortedPositions {
             if bytes >= Self.recordBytes {
-                parts.append([])
+                parts.append(empty)
                 bytes = 0
             }
-            parts[parts.count - 1].append(position)
-            bytes += position.value.byteCount + position.key.topic.utf8.count
+            parts[parts.count - 1].positions[place] = position
+            bytes += position.byteCount + place.topic.utf8.count
         }
-        return parts.map { CoordinatorRecord(key: Self.key(number, of: group), value: value($0)) }
-    }
-
-    private static func key(_ number: Int64, of group: String) -> ByteSlice {
-        var writer = ByteWriter(capacity: 64)
-        writer.write(keyType)
-        writer.write(clientText: group)
-        writer.write(number)
-        return writer.finishContiguous()
-    }
-
-    private func value(_ part: [(key: Place, value: Position)]) -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(Int16(0))
-        writer.write(kind.rawValue)
-        writer.write(flag: isOfShareGroup)
-        writer.write(optionalText: principal)
-        writer.write(time)
-        writer.write(distance)
-        writer.write(list: part) { writer, entry in
-            writer.write(text: entry.key.topic)
-            writer.write(entry.key.id.topic)
-            writer.write(entry.key.id.index)
-            entry.value.write(to: &writer)
-        }
-        return writer.finishContiguous()
+        let (key, layout) = (Self.key(number, of: group), Self.valueLayout(number, of: group))
+        return parts.map { CoordinatorRecord(key: key, value: layout.encode($0)) }
     }
 
     /// Reads a record whose key, after its type, is in `key`; a tombstone has no act.
@@ -155,98 +129,85 @@ extension PositionAct {
         key: inout ByteReader,
         value: ByteSlice?
     ) throws(MalformedBytes) -> (group: String, number: Int64, act: PositionAct?) {
-        let (group, number) = (try key.readClientText(), try key.readInt64())
+        let (group, number) = try keyLayout.read(&key)
         guard let value else { return (group, number, nil) }
-        var reader = ByteReader(value)
-        let (version, code) = (try reader.readInt16(), try reader.read(UInt8.self))
-        guard version == 0, let kind = Kind(rawValue: code) else {
-            throw .unsupportedVersion(version)
-        }
-        var act = PositionAct(
-            group: group,
-            number: number,
-            kind: kind,
-            isOfShareGroup: try reader.readFlag(),
-            principal: try reader.readOptionalText(),
-            time: try reader.read(),
-            distance: try reader.read()
+        return (group, number, try valueLayout(number, of: group).decode(value))
+    }
+
+    private static func key(_ number: Int64, of group: String) -> ByteSlice {
+        Layout.pair(Int16.layout, keyLayout).encode((keyType, (group, number)))
+    }
+
+    /// The group and the number.
+    private static let keyLayout = Layout.pair(.longText, Int64.layout)
+
+    private static func valueLayout(_ number: Int64, of group: String) -> Layout<Self> {
+        Layout(
+            {
+                Self(
+                    group: group,
+                    number: number,
+                    kind: $0,
+                    isOfShareGroup: $1,
+                    principal: $2,
+                    time: $3
+                )
+            },
+            \.kind,
+            \.isOfShareGroup,
+            \.principal,
+            \.time
         )
-        for _ in 0..<(try reader.readUInt32()) {
-            let place = Place(
-                topic: try reader.readText(),
-                id: PartitionID(topic: try reader.readUUID(), index: try reader.read())
-            )
-            act.positions[place] = try Position(from: &reader)
-        }
-        return (group, number, act)
+        .then(\.distance)
+        .then(\.positions, as: Layout.counted(.pair(Place.layout, Position.layout)).keyed())
+        .prefixed(by: Int16(0)) { .unsupportedVersion($0) }
+        .ignoringTrailingBytes
     }
 }
 
-extension PositionAct.Position {
-    fileprivate func write(to writer: inout ByteWriter) {
-        switch self {
-        case .absent: writer.write(UInt8(0))
-        case .offset(let offset):
-            writer.write(UInt8(1))
-            offset.write(to: &writer)
-        case .delivery(let delivery):
-            writer.write(UInt8(2))
-            delivery.write(to: &writer)
-        case .awaited: writer.write(UInt8(3))
-        case .current: writer.write(UInt8(4))
-        }
-    }
-
-    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.read(UInt8.self) {
-        case 0: self = .absent
-        case 1: self = .offset(try CommittedOffset(from: &reader))
-        case 2: self = .delivery(try SavedDelivery(from: &reader))
-        case 3: self = .awaited
-        case 4: self = .current
-        case let tag: throw .unsupportedVersion(Int16(tag))
-        }
-    }
+extension PositionAct.Place: BinaryCodable {
+    static let layout = Layout(
+        { Self(topic: $0, id: PartitionID(topic: $1, index: $2)) },
+        \.topic,
+        \.id.topic,
+        \.id.index
+    )
 }
 
-/// Layout: start i64, the progress as u32 length and bytes; the length 0 stands for none.
-extension SavedDelivery {
-    package func write(to writer: inout ByteWriter) {
-        writer.write(start)
-        writer.write(UInt32(progress?.count ?? 0))
-        if let progress { writer.write(progress) }
-    }
-
-    package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        start = try reader.read()
-        guard start >= 0 else { throw .invalidLength(start) }
-        let bytes = try reader.readSlice(Int(try reader.readUInt32()))
-        // It is kept for long, and the batch around it is not wanted.
-        progress = bytes.count == 0 ? nil : bytes.copied()
-    }
+extension PositionAct.Position: BinaryCodable {
+    static let layout = Layout<Self>(cases: [
+        Case(0, .absent),
+        Case(1, Self.offset) { if case .offset(let offset) = $0 { offset } else { nil } },
+        Case(2, Self.delivery) { if case .delivery(let delivery) = $0 { delivery } else { nil } },
+        Case(3, .awaited),
+        Case(4, .current),
+    ])
 }
 
-/// Layout: offset i64, leader epoch i32, metadata, commit time i64, topic id.
-///
-/// An expiry of its own is left out: the retention of an offset starts anew when it returns.
-extension CommittedOffset {
-    func write(to writer: inout ByteWriter) {
-        writer.write(offset)
-        writer.write(leaderEpoch)
-        writer.write(clientText: metadata)
-        writer.write(commitTimestamp)
-        writer.write(topicID)
-    }
+extension SavedDelivery: BinaryCodable {
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.start, as: .standard.nonNegative),
+        Field(\.progress, as: copy)
+    )
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        self.init(
-            offset: try reader.read(),
-            leaderEpoch: try reader.read(),
-            metadata: try reader.readClientText(),
-            commitTimestamp: try reader.read(),
-            topicID: try reader.readUUID()
-        )
-    }
+    /// No bytes stand for `nil`; the copy keeps a long-lived value from retaining its batch.
+    private static let copy = ByteSlice.layout.map(
+        { $0.isEmpty ? nil : $0.copied() },
+        encoding: { (progress: ByteSlice?) in progress ?? ByteSlice() }
+    )
+}
+
+extension CommittedOffset: BinaryCodable {
+    /// An expiry of its own is left out: the retention of an offset starts anew when it returns.
+    package static let layout = Layout(
+        { Self(offset: $0, leaderEpoch: $1, metadata: $2, commitTimestamp: $3, topicID: $4) },
+        fields: Field(\.offset),
+        Field(\.leaderEpoch),
+        Field(\.metadata, as: .longText),
+        Field(\.commitTimestamp),
+        Field(\.topicID)
+    )
 
     func returning(to topicID: KafkaUUID, at time: Int64) -> CommittedOffset {
         CommittedOffset(
