@@ -1,13 +1,13 @@
 #if CHRONIK_PLANT
-/// Mistakes the core makes on purpose in builds with `CHRONIK_PLANT`, and in no others.
+/// Deliberate bugs that exist only in builds with `CHRONIK_PLANT`.
 ///
-/// They show that the simulator would find them. One is in force at a time, for the whole process.
+/// They show that the simulator detects such bugs. One is enabled at a time, for the whole process.
 package enum PlantedFault: Sendable {
-    /// A leader counts replicas of an entry of an earlier term.
+    /// A leader commits an entry of an earlier term by counting its replicas.
     case commitOfOldTerm
-    /// Any append cuts the log after its last entry.
+    /// Every append truncates the log after the append's last entry.
     case staleAppendTruncates
-    /// A new leader answers reads before it has committed in its term.
+    /// A new leader serves reads before it has committed in its term.
     case readBeforeNoOp
     /// Half of the voters make a majority.
     case quorumOffByOne

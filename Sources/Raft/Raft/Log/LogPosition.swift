@@ -1,12 +1,11 @@
-/// An entry's place, or where a log ends.
+/// The term and index of an entry, or of the end of a log.
 ///
-/// Ordered as logs are compared in elections (section 5.4.1): the later term, and within one term
-/// the longer log.
+/// Positions are ordered as elections compare logs (thesis, 3.6.1): by term, then by index.
 public struct LogPosition: Hashable, Comparable, Sendable {
     public var term: Term
     public var index: LogIndex
 
-    /// Before every entry.
+    /// The position before every entry.
     public static let zero = LogPosition(term: .zero, index: .zero)
 
     public init(term: Term, index: LogIndex) {

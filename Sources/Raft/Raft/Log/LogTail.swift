@@ -1,8 +1,8 @@
-/// The newest entries, in memory.
+/// The newest entries of the log, held in memory.
 ///
-/// What was handed out lies in immutable chunks, each of them the very array a Ready carried, so
-/// that nothing is copied when a Ready is made and nothing handed out is ever written to. What was
-/// appended since gathers in `pending`.
+/// Entries that a Ready has carried are stored in immutable chunks. Each chunk is the array that
+/// its Ready carried, so making a Ready copies nothing, and an array is never modified once it is
+/// handed out. Entries appended since the last Ready accumulate in `pending`.
 struct LogTail {
     private struct Chunk {
         var first: LogIndex
@@ -14,7 +14,7 @@ struct LogTail {
     /// An idle group keeps space for at most this many entries.
     private static let recycledCapacity = 16
 
-    /// The first index held; one more than the last when nothing is.
+    /// The first index in the tail, or the last index plus one if the tail is empty.
     private(set) var first: LogIndex
 
     /// The index after the last one held.
@@ -44,7 +44,7 @@ struct LogTail {
         end = end + 1
     }
 
-    /// Empties an array that has served its purpose; a short one gathers the next entries.
+    /// Empties an array that is no longer needed, and reuses a short one for pending entries.
     mutating func recycle(_ entries: inout [RaftEntry]) {
         guard pending.capacity == 0, entries.capacity <= Self.recycledCapacity else {
             entries = []
@@ -54,7 +54,7 @@ struct LogTail {
         pending.removeOldest(pending.count)
     }
 
-    /// Hands out what gathered; it belongs to a chunk from now on.
+    /// Returns the pending entries and stores them as a chunk.
     mutating func takePending() -> [RaftEntry] {
         guard !pending.isEmpty else { return [] }
         var taken: [RaftEntry] = []
@@ -72,9 +72,9 @@ struct LogTail {
         return chunk.entries[chunk.first.distance(to: index)]
     }
 
-    /// Entries of the range in order, as many as fit the bytes but at least one.
+    /// Returns entries from the start of `range`: as many as fit in `maxBytes`, and at least one.
     ///
-    /// A range that is just one chunk is shared, not copied.
+    /// A range that is exactly one chunk is shared, not copied.
     func entries(in range: Range<LogIndex>, maxBytes: Int) -> [RaftEntry] {
         precondition(
             range.lowerBound >= first && range.upperBound <= end,
@@ -96,7 +96,7 @@ struct LogTail {
         return result
     }
 
-    /// Where the range ends if it is to fit the bytes.
+    /// Returns the upper bound at which `range` fits in `maxBytes`.
     private func limit(_ range: Range<LogIndex>, maxBytes: Int) -> LogIndex {
         var bytes = 0
         var upper = range.lowerBound
@@ -135,7 +135,7 @@ struct LogTail {
         }
     }
 
-    /// The chunk an index lies in; most look-ups are for the newest or the oldest.
+    /// Finds the chunk that contains `index`; most lookups are for the newest or oldest chunk.
     private func position(of index: LogIndex) -> Int {
         var low = head
         var high = chunks.count - 1
@@ -147,7 +147,7 @@ struct LogTail {
         return low
     }
 
-    /// Forgets everything from an index on, which may lie below the first one held.
+    /// Removes all entries from `index` on; `index` may be below the first index of the tail.
     mutating func truncate(from index: LogIndex) {
         guard index < end else { return }
         guard index > first else {
@@ -169,7 +169,7 @@ struct LogTail {
         end = index
     }
 
-    /// Frees chunks that hold nothing after an index.
+    /// Frees the chunks that contain no entry after `index`.
     mutating func drop(through index: LogIndex) {
         let dropped = head
         while head < chunks.count, chunks[head].end <= index + 1 { head += 1 }

@@ -1,15 +1,15 @@
-/// The place of an entry in the log; the first entry is at 1, and 0 lies before all of them.
+/// The index of an entry in the log; the first entry has index 1.
 @frozen
 public struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var rawValue: UInt64
 
-    /// The place before the first entry.
+    /// The index before the first entry.
     public static let zero = LogIndex(0)
 
-    /// No entry is ever this far: what an empty quorum has committed.
+    /// An index that no entry reaches, used as the commit index of an empty quorum.
     public static let max = LogIndex(.max)
 
-    /// The highest index accepted from outside, far enough from overflow to add to.
+    /// The limit for indexes from outside, low enough that additions cannot overflow.
     static let limit = LogIndex(1 << 62)
 
     @inlinable
@@ -32,7 +32,7 @@ public struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible 
         return LogIndex(left.rawValue - UInt64(truncatingIfNeeded: right))
     }
 
-    /// How many entries lie from this one up to, not including, the other.
+    /// Returns the number of entries from this index up to, but not including, `other`.
     @inlinable
     public func distance(to other: LogIndex) -> Int {
         Int(truncatingIfNeeded: other.rawValue &- rawValue)
@@ -41,19 +41,22 @@ public struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible 
     public var description: String { "\(rawValue)" }
 }
 
-/// A logical time with at most one leader in it (Raft thesis, 3.3); 0 comes before the first.
+/// A Raft term, which has at most one leader (Raft thesis, 3.3); the first term is 1.
 @frozen
 public struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var rawValue: UInt64
 
     public static let zero = Term(0)
 
-    /// The highest term accepted from outside: who leads in it is often told in 32 bits, and one
-    /// election a second does not get there in 60 years.
+    /// The limit for terms from outside.
+    ///
+    /// A term is often reported as a 32-bit leader epoch. One election per second does not reach
+    /// the limit in 60 years.
     static let limit = Term(1 << 31 - 1 << 20)
 
-    /// How many elections another replica may be ahead: who followed it to the limit could never be
-    /// led again.
+    /// The maximum number of terms by which another replica may be ahead.
+    ///
+    /// A replica that followed a peer up to `limit` could never have a leader again.
     static let greatestLead: UInt64 = 1 << 20
 
     @inlinable
@@ -62,14 +65,14 @@ public struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
     @inlinable
     public static func < (left: Term, right: Term) -> Bool { left.rawValue < right.rawValue }
 
-    /// The term a candidate campaigns in.
+    /// The next term, in which a candidate campaigns.
     @inlinable
     public var next: Term { Term(rawValue + 1) }
 
     public var description: String { "\(rawValue)" }
 }
 
-/// The name of a replica within its group; unique for ever, and never 0.
+/// The id of a replica within its group, which is never reused and never 0.
 @frozen
 public struct ReplicaID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var rawValue: UInt64

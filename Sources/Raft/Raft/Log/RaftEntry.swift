@@ -1,13 +1,13 @@
 /// One entry of the replicated log.
 ///
-/// An entry without bytes is the no-op by which a leader opens its term (thesis, 6.4); it is
-/// committed and handed out like any other, and a state machine passes over it.
+/// An entry with an empty payload is the no-op that a leader appends at the start of its term
+/// (thesis, 6.4). It is committed and delivered like any other entry, and a state machine skips it.
 @frozen
 public struct RaftEntry: Sendable, Equatable {
     public enum Kind: UInt8, Sendable {
-        /// Bytes of the application, or nothing.
+        /// Application data, or an empty no-op.
         case normal = 0
-        /// A `ConfigurationChange`, which the core itself carries out once it is applied.
+        /// A `ConfigurationChange`, which takes effect in the node when the entry is applied.
         case configuration = 1
     }
 
@@ -24,16 +24,16 @@ public struct RaftEntry: Sendable, Equatable {
         self.payload = payload
     }
 
-    /// What an entry weighs beside its payload where bytes are limited.
+    /// The bytes that an entry counts toward byte limits, in addition to its payload.
     static let overhead = 16
 
-    /// What the entry weighs where bytes are limited; never 0.
+    /// The size of the entry for byte limits; never 0.
     @inlinable
     public var byteCount: Int { payload.count &+ 16 }
 }
 
 extension [RaftEntry] {
-    /// What the entries weigh where bytes are limited.
+    /// The total size of the entries for byte limits.
     @inlinable
     package var byteCount: Int {
         var bytes = 0
@@ -42,10 +42,10 @@ extension [RaftEntry] {
     }
 }
 
-/// What a replica must remember over a restart beside its log (thesis, figure 3.1).
+/// The state that a replica persists in addition to its log (thesis, figure 3.1).
 ///
-/// Term and vote must be durable before anything that depends on them is sent; the commit index
-/// need not be, it only spares work after a restart.
+/// The term and vote must be durable before any message that depends on them is sent. The commit
+/// index need not be durable; it only saves work after a restart.
 public struct HardState: Sendable, Equatable {
     public var term: Term
     public var vote: ReplicaID?
@@ -58,7 +58,7 @@ public struct HardState: Sendable, Equatable {
     }
 }
 
-/// Where in the log a snapshot stands, and who belonged to the group there.
+/// The index and term of a snapshot, and the group's membership at that index.
 public struct SnapshotMetadata: Sendable, Equatable {
     public var index: LogIndex
     public var term: Term
@@ -71,12 +71,12 @@ public struct SnapshotMetadata: Sendable, Equatable {
     }
 }
 
-/// The state machine as of an index, instead of the log up to there (thesis, 5).
+/// The state of the state machine at an index, which replaces the log up to it (thesis, 5).
 ///
-/// The payload is whatever the state machine calls a snapshot; it may be a mere handle to data
-/// that travels apart.
+/// The state machine defines the payload, which may be just a handle to data that is transferred
+/// separately.
 public struct Snapshot: Sendable, Equatable {
-    /// Behind a reference, for every Ready has room for a snapshot and hardly any has one.
+    /// Boxed, because every Ready has a snapshot field and it is almost always nil.
     private indirect enum Box: Equatable {
         case of(SnapshotMetadata, RaftPayload)
     }
@@ -105,6 +105,6 @@ public struct Snapshot: Sendable, Equatable {
 }
 
 extension Snapshot: CustomStringConvertible {
-    /// Without its box, whose reflected name has an address in it.
+    /// A description that omits the box, whose reflected name contains a memory address.
     public var description: String { "Snapshot(metadata: \(metadata), payload: \(payload))" }
 }

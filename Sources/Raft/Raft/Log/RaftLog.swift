@@ -1,16 +1,18 @@
-/// The log as the algorithm sees it: what is durable, read through the reader, and the tail that
-/// is in memory, parts of it on their way to disk.
+/// The log as the algorithm sees it: the durable entries and the in-memory tail.
+///
+/// Durable entries are read through the reader. Parts of the tail may still be being written.
+///
 ///
 ///     first ... applied ... applying ... commit ... last
-///                         stable: durable here, anywhere from commit's left to last
+///                         stable: durable locally; may be below or above commit
 ///
-/// Invariants: applied <= applying <= commit <= last; stable <= last; the tail reaches down to
-/// min(stable, applying) + 1 or further.
+/// Invariants: applied <= applying <= commit <= last; stable <= last; the tail starts at or before
+/// min(stable, applying) + 1.
 struct RaftLog {
     /// A Ready whose writes are not known to be durable yet.
     private struct InFlight {
         var number: UInt64
-        /// The last entry it writes that no later append has replaced.
+        /// The last entry of this Ready that no later append has replaced.
         var lastEntry: LogIndex?
         var snapshot: LogIndex?
         var hardState: HardState?
@@ -24,17 +26,17 @@ struct RaftLog {
     private(set) var applied: LogIndex
     private(set) var stable: LogIndex
 
-    /// A snapshot received and not yet durable and installed; the log begins after it.
+    /// A received snapshot that is not yet durable and installed; the log begins after it.
     private(set) var pendingSnapshot: Snapshot?
     private(set) var snapshotHandedOut = false
 
     private var inFlight: [InFlight] = []
 
-    /// Bytes handed out to be applied and not yet reported applied, entry by entry boundary.
+    /// The last index and size of each batch that was handed out and not yet reported applied.
     private var applyingBytes: [(through: LogIndex, bytes: Int)] = []
     private var applyingBytesTotal = 0
 
-    /// The reader could not deliver committed entries; nothing is handed out until it can.
+    /// Whether reading committed entries failed; none are handed out until the reader is ready.
     var waitsForReader = false
 
     init(
@@ -83,14 +85,13 @@ struct RaftLog {
         }
     }
 
-    /// Whether a log that ends so is at least as new as this one (thesis, 3.6.1).
+    /// The position of the last entry, by which elections compare logs (thesis, 3.6.1).
     var end: LogPosition { LogPosition(term: lastTerm, index: lastIndex) }
 
-    /// The last index up to the given one whose term is not above the given term.
+    /// Returns the last index, at most `index`, whose term is not above `term`.
     ///
-    /// One answer of this kind skips a whole run of conflicting entries, where the paper's leader
-    /// would step back entry by entry (thesis, 3.5, at its end). The term is nil where it is not
-    /// known any more.
+    /// One such hint skips a whole run of conflicting entries, where the leader in the paper steps
+    /// back one entry at a time (thesis, end of 3.5). The returned term is nil if it is unknown.
     func lastIndex(upTo index: LogIndex, termAtMost term: Term) -> (LogIndex, Term?) {
         var index = index
         while index > .zero {
@@ -123,7 +124,7 @@ struct RaftLog {
         return entries
     }
 
-    // MARK: - Growing
+    // MARK: - Appending
 
     mutating func append(_ entry: consuming RaftEntry) {
         let term = entry.term
@@ -132,7 +133,7 @@ struct RaftLog {
         lastTerm = term
     }
 
-    /// Replaces everything from the first entry on.
+    /// Appends `entries`, replacing any existing entries from the first one's index on.
     mutating func replace(with entries: ArraySlice<RaftEntry>) {
         guard let first = entries.first else { return }
         precondition(first.index > commit, "entry \(first.index) at or below commit \(commit)")
@@ -141,11 +142,11 @@ struct RaftLog {
         lastTerm = entries[entries.endIndex - 1].term
     }
 
-    /// Cuts the log, and with it what writes in flight will make durable.
+    /// Truncates the log, and the ranges that in-flight writes will make durable.
     ///
-    /// A write of entries that have been replaced since says nothing about the new ones at the
-    /// same indexes, even if they come from the same leader: what its completion covers is cut
-    /// here, once, and never compared by index again.
+    /// A write of entries that were since replaced does not make the new entries at those indexes
+    /// durable, even if they come from the same leader. So the range of each in-flight write is
+    /// truncated here, once, and is never compared by index again.
     private mutating func truncate(from index: LogIndex) {
         tail.truncate(from: index)
         stable = min(stable, index - 1)
@@ -162,7 +163,7 @@ struct RaftLog {
         commit = index
     }
 
-    /// Starts over from a snapshot: the whole log goes, whatever it held.
+    /// Replaces the whole log with a snapshot, discarding all entries.
     mutating func restore(_ snapshot: Snapshot) {
         let index = snapshot.metadata.index
         precondition(index > commit, "snapshot \(index) at or below commit \(commit)")
@@ -178,12 +179,12 @@ struct RaftLog {
         snapshotHandedOut = false
     }
 
-    // MARK: - Handing out
+    // MARK: - Output
 
     /// The last index that may be applied now.
     ///
-    /// Without `unpersisted` only what is durable here; with it also what this or an earlier Ready
-    /// is making durable.
+    /// Without `unpersisted`, only locally durable entries qualify. With it, so do entries that
+    /// this or an earlier Ready is making durable.
     private func applicable(unpersisted: Bool) -> LogIndex {
         if pendingSnapshot != nil { return applying }
         return unpersisted ? commit : min(commit, stable)
@@ -194,7 +195,7 @@ struct RaftLog {
             && (applyingBytesTotal < maxBytes || applyingBytes.isEmpty)
     }
 
-    /// The next committed entries, as many as the bytes not yet applied leave room for.
+    /// Returns the next committed entries, keeping the unapplied bytes within `maxBytes`.
     mutating func takeCommitted(unpersisted: Bool, maxBytes: Int) -> [RaftEntry] {
         guard hasCommitted(unpersisted: unpersisted, maxBytes: maxBytes) else { return [] }
         let range = (applying + 1)..<(applicable(unpersisted: unpersisted) + 1)
@@ -227,7 +228,7 @@ struct RaftLog {
 
     mutating func takePending() -> [RaftEntry] { tail.takePending() }
 
-    // MARK: - Coming back
+    // MARK: - Completions
 
     mutating func wrote(
         _ number: UInt64,
@@ -245,7 +246,7 @@ struct RaftLog {
         )
     }
 
-    /// Takes note of everything durable through a Ready; answers the last hard state among it.
+    /// Marks the writes through Ready `number` as durable, and returns their last hard state.
     mutating func persisted(through number: UInt64) -> HardState? {
         var hardState: HardState?
         var count = 0
@@ -277,7 +278,7 @@ struct RaftLog {
         applyingBytes.removeOldest(count)
     }
 
-    /// Frees what is durable and has been handed out; a slow follower reads it from the reader.
+    /// Frees entries that are durable and handed out; the reader serves them to slow followers.
     mutating func dropTail() {
         let index = min(stable, applying)
         if index >= tail.first { tail.drop(through: index) }

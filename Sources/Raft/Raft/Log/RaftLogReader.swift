@@ -1,40 +1,41 @@
 /// Why a part of the log cannot be read now.
 public enum RaftLogReadError: Error, Sendable, Equatable {
-    /// The entries are below the first index: a snapshot took their place.
+    /// The entries are below the first index because a snapshot replaced them.
     case compacted
-    /// Being fetched; `RaftNode.onLogReadable()` is called once they can be read.
+    /// The entries are being loaded; call `RaftNode.onLogReadable()` once they can be read.
     case temporarilyUnavailable
-    /// The log does not reach that far.
+    /// The index is beyond the end of the log.
     case beyondLastIndex
 }
 
-/// The durable log as the core reads it.
+/// Read access to the durable log of a ``RaftNode``.
 ///
-/// It must show everything up to a Ready by the time `RaftNode.onPersisted` is called for it: its
-/// entries, with whatever they replaced gone, and its snapshot. What is still in flight the core
-/// reads from memory.
+/// When `RaftNode.onPersisted` is called for a Ready, the reader must reflect that Ready and all
+/// earlier ones: it returns their entries and snapshot, and not the entries that those replaced.
+/// The node reads entries that are still being written from its own memory.
 public protocol RaftLogReader: AnyObject {
-    /// The first entry there is; one more than the last index when there is none.
+    /// The index of the first entry, or `lastIndex + 1` if the log is empty.
     var firstIndex: LogIndex { get }
 
-    /// The last entry there is, or the index of the snapshot the log starts from.
+    /// The index of the last entry or, if there is none, of the snapshot that the log starts from.
     var lastIndex: LogIndex { get }
 
-    /// The term of an entry, or of the one just before the first.
+    /// Returns the term of the entry at `index`, which may be `firstIndex - 1`.
     func term(at index: LogIndex) throws(RaftLogReadError) -> Term
 
-    /// Entries from the start of the range, as many as fit the bytes but at least one.
+    /// Returns entries from the start of `range`, as many as fit in `maxBytes`.
     ///
-    /// Fewer than asked for are fine; none is not.
+    /// The result may have fewer entries than requested, but it must have at least one, even if
+    /// that entry exceeds `maxBytes`.
     func entries(
         in range: Range<LogIndex>,
         maxBytes: Int
     ) throws(RaftLogReadError) -> [RaftEntry]
 
-    /// What an entry is, which a log may know before it can give the entry itself.
+    /// Returns the kind of an entry, which a log may know without loading the entry.
     func kind(at index: LogIndex) throws(RaftLogReadError) -> RaftEntry.Kind
 
-    /// The latest snapshot, for a follower that is behind the first index.
+    /// Returns the latest snapshot, for a follower that is behind the first index.
     func snapshot() throws(RaftLogReadError) -> Snapshot
 }
 
@@ -45,11 +46,12 @@ extension RaftLogReader {
         return entry.kind
     }
 
-    /// The given commit index, or a later one that the log itself tells of.
+    /// Returns `commit`, or a later commit index that follows from the log itself.
     ///
-    /// A change of membership is proposed only once the one before is applied, so it shows that
-    /// that is committed. A replica whose commit index was lost must know this: by the membership
-    /// of two changes ago it could be elected by voters that no majority of today meets.
+    /// A membership change is proposed only after the previous change is applied, so each change in
+    /// the log proves that the previous one is committed. A replica that lost its commit index
+    /// needs this: with a membership that is two changes old, it could be elected by voters that do
+    /// not overlap any current majority.
     func lastChangeKnownCommitted(after commit: LogIndex) throws(RaftLogReadError) -> LogIndex {
         var known = commit
         var pending: LogIndex?

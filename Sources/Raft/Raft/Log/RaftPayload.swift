@@ -1,7 +1,7 @@
-/// The bytes of an entry or a snapshot: shared, immutable, and never looked into by Raft.
+/// The bytes of an entry or a snapshot, which are shared, immutable and opaque to Raft.
 ///
-/// Whoever makes one from memory of its own passes an owner that keeps that memory alive and
-/// unchanged; Raft hands the same bytes to the network, the disk and the state machine.
+/// To create a payload from your own memory, pass an owner that keeps the memory alive and
+/// unchanged. Raft passes the same bytes to the network, the disk and the state machine.
 @frozen
 public struct RaftPayload: @unchecked Sendable {
     // Unchecked: the memory is immutable from the moment a payload refers to it, and the owner is
@@ -21,7 +21,7 @@ public struct RaftPayload: @unchecked Sendable {
         self.count = count
     }
 
-    /// Copies the bytes into memory of its own.
+    /// Creates a payload from a copy of `bytes`.
     public init(copying bytes: [UInt8]) {
         guard !bytes.isEmpty else {
             self = .empty
@@ -34,7 +34,7 @@ public struct RaftPayload: @unchecked Sendable {
     @inlinable
     public var isEmpty: Bool { count == 0 }
 
-    /// The bytes, for as long as the closure runs.
+    /// Calls `body` with a pointer to the bytes, which is valid only during the call.
     @inlinable
     public func withUnsafeBytes<Result, Failure: Error>(
         _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
@@ -55,7 +55,7 @@ extension RaftPayload: Equatable {
 }
 
 extension RaftPayload: CustomStringConvertible {
-    /// How much it is; not where, which would be another address in every process.
+    /// The size of the payload, without its address, which differs between processes.
     public var description: String { "\(count) bytes" }
 }
 

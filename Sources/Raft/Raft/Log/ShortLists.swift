@@ -1,7 +1,7 @@
 extension Array {
-    /// `removeFirst(_:)` for a list that seldom has more than one element.
+    /// A faster `removeFirst(_:)` for a list that seldom has more than one element.
     ///
-    /// The standard library removes any range in the same way, at three times the cost.
+    /// The standard library uses its general range removal, which costs three times as much.
     @inlinable
     package mutating func removeOldest(_ count: Int) {
         if count == 1 && self.count == 1 {

@@ -1,6 +1,6 @@
-/// A change of membership as it is proposed, logged and applied (thesis, 4).
+/// A membership change, as it is proposed, logged and applied (thesis, 4).
 ///
-/// Without steps it leaves a joint configuration.
+/// A change without steps leaves a joint configuration.
 public struct ConfigurationChange: Sendable, Equatable {
     public struct Step: Sendable, Equatable {
         public enum Kind: UInt8, Sendable {
@@ -21,13 +21,14 @@ public struct ConfigurationChange: Sendable, Equatable {
     }
 
     public enum Transition: UInt8, Sendable {
-        /// At once if the sets of voters differ by one at most, else jointly with `autoLeave`.
+        /// Applies a single step directly, and several steps like `jointImplicit`.
         case automatic = 0
-        /// Jointly, and out again by itself once the joint configuration is committed.
+        /// Enters a joint configuration, which the leader leaves automatically once it is
+        /// committed.
         case jointImplicit = 1
-        /// Jointly, until a change without steps is proposed.
+        /// Enters a joint configuration, which lasts until a change without steps is proposed.
         case jointExplicit = 2
-        /// At once, never jointly: refused when applied if voters differ by more than one.
+        /// Never enters a joint configuration; refused when applied if more than one voter changes.
         case simple = 3
     }
 
@@ -43,7 +44,7 @@ public struct ConfigurationChange: Sendable, Equatable {
 
     var leavesJoint: Bool { steps.isEmpty && transition == .automatic }
 
-    /// Whether it is carried out jointly, and if so whether it ends by itself; nil if not jointly.
+    /// Whether the joint configuration ends automatically, or nil if the change is not joint.
     var jointAutoLeave: Bool? {
         switch transition {
         case .simple: nil
@@ -54,7 +55,7 @@ public struct ConfigurationChange: Sendable, Equatable {
     }
 }
 
-/// Why bytes are not a `ConfigurationChange`.
+/// An error thrown when bytes cannot be decoded as a `ConfigurationChange`.
 public struct MalformedConfigurationChange: Error, Sendable, Equatable {
     public let reason: String
 }
@@ -85,7 +86,7 @@ extension ConfigurationChange {
     }
 
     public init(decoding payload: RaftPayload) throws(MalformedConfigurationChange) {
-        // What a leader appends by itself to leave a joint configuration.
+        // A leader appends an empty payload to leave a joint configuration automatically.
         if payload.isEmpty {
             self = .leaveJoint
             return

@@ -1,15 +1,15 @@
-/// Who belongs to a group: one set of voters, or two while a change is under way (thesis, 4.3).
+/// The members of a group: one set of voters, or two during a change (thesis, 4.3).
 ///
-/// While it is joint, every decision needs a majority of `voters` and one of `outgoingVoters`. All
-/// arrays are sorted. Voters and learners are disjoint; `learnersNext` are outgoing voters that
-/// become learners once the joint configuration is left.
+/// In a joint configuration, every decision needs a majority of `voters` and a majority of
+/// `outgoingVoters`. All arrays are sorted. Voters and learners are disjoint; `learnersNext` are
+/// outgoing voters that become learners when the joint configuration ends.
 public struct Membership: Sendable, Equatable {
     public internal(set) var voters: [ReplicaID]
     public internal(set) var outgoingVoters: [ReplicaID]
     public internal(set) var learners: [ReplicaID]
     public internal(set) var learnersNext: [ReplicaID]
 
-    /// Whether the leader leaves the joint configuration by itself.
+    /// Whether the leader leaves the joint configuration automatically.
     public internal(set) var autoLeave: Bool
 
     public init(
@@ -28,7 +28,7 @@ public struct Membership: Sendable, Equatable {
 
     public var isJoint: Bool { !outgoingVoters.isEmpty }
 
-    /// Whether the replica's voice counts in either set.
+    /// Returns whether the replica is a voter in either set.
     public func isVoter(_ id: ReplicaID) -> Bool {
         voters.containsSorted(id) || outgoingVoters.containsSorted(id)
     }
@@ -47,7 +47,7 @@ public struct Membership: Sendable, Equatable {
         isJoint ? (voters + outgoingVoters).sortedUnique() : voters
     }
 
-    /// Whether the sets are what the type promises; bytes from outside may not be.
+    /// Whether the sets satisfy the type's invariants, which decoded input may violate.
     var isConsistent: Bool {
         !learners.contains(where: isVoter)
             && learnersNext.allSatisfy { outgoingVoters.containsSorted($0) }
@@ -64,7 +64,7 @@ extension [ReplicaID] {
         return result
     }
 
-    /// Whether a sorted array holds the id; groups are small, so it is looked through in order.
+    /// Returns whether a sorted array contains `id`; the search is linear, as groups are small.
     func containsSorted(_ id: ReplicaID) -> Bool {
         for other in self where other >= id { return other == id }
         return false

@@ -1,4 +1,4 @@
-/// Why a membership cannot be changed so.
+/// The reason why a change cannot be applied to a membership.
 public enum MembershipError: Error, Sendable, Equatable {
     case alreadyJoint
     case notJoint
@@ -9,7 +9,7 @@ public enum MembershipError: Error, Sendable, Equatable {
 }
 
 extension Membership {
-    /// The membership after a change, in whichever of the three ways it is to be carried out.
+    /// Returns the membership after a simple change, or after entering or leaving a joint one.
     public func applying(_ change: ConfigurationChange) throws(MembershipError) -> Membership {
         if change.leavesJoint { return try leavingJoint() }
         if let autoLeave = change.jointAutoLeave {
@@ -18,7 +18,7 @@ extension Membership {
         return try applyingSimply(change.steps)
     }
 
-    /// Changes at most one voter: any majority before and any after overlap (thesis, 4.1).
+    /// Changes at most one voter, so that any old and any new majority overlap (thesis, 4.1).
     func applyingSimply(
         _ steps: [ConfigurationChange.Step]
     ) throws(MembershipError) -> Membership {
@@ -30,8 +30,7 @@ extension Membership {
         return next
     }
 
-    /// Changes any number of voters: from now on both the old and the new majority are needed
-    /// (thesis, 4.3).
+    /// Changes any number of voters; decisions then need the old and new majority (thesis, 4.3).
     func enteringJoint(
         _ steps: [ConfigurationChange.Step],
         autoLeave: Bool
@@ -62,7 +61,8 @@ extension Membership {
                 next.voters.insertSorted(step.replica)
             case .addLearner:
                 next.voters.removeSorted(step.replica)
-                // Still a voter of the outgoing set: a replica is never both, so it waits.
+                // A replica is never both voter and learner, so an outgoing voter becomes a learner
+                // later.
                 if next.outgoingVoters.containsSorted(step.replica) {
                     next.learnersNext.insertSorted(step.replica)
                 } else {

@@ -1,8 +1,8 @@
-/// What replicas of a group say to each other.
+/// A message between two replicas of a group.
 ///
-/// Messages may be lost, repeated and reordered; a transport that keeps their order per peer saves
-/// retries. A message carries the term of its sender; 0 only where the sender acts for a client
-/// (`propose`, `readIndex`, `transferLeader`).
+/// Messages may be lost, duplicated and reordered; a transport that preserves their order per peer
+/// saves retries. A message carries its sender's term. The term is 0 only if the sender acts for a
+/// client (`propose`, `readIndex`, `transferLeader`).
 public struct Message: Sendable, Equatable {
     public var from: ReplicaID
     public var to: ReplicaID
@@ -22,35 +22,37 @@ public struct Message: Sendable, Equatable {
         case appendResponse(AppendResponse)
         /// A candidate asks for a vote (thesis, 3.4).
         case vote(VoteRequest)
-        /// A refusal says what is committed, see `CommitPoint`.
+        /// The response to a vote request; a refusal includes the voter's `CommitPoint`.
         ///
-        /// So does the vote of a replica that abstains, which counts only if all voters grant theirs.
+        /// An abstaining replica also includes it when it grants its vote. Such a vote counts only
+        /// if all voters grant theirs.
         case voteResponse(granted: Bool, commit: CommitPoint? = nil)
-        /// Would you vote for me? Changes nobody's term (thesis, 9.6).
+        /// Asks whether the receiver would grant its vote, without changing any term (thesis, 9.6).
         case preVote(VoteRequest)
         case preVoteResponse(granted: Bool, commit: CommitPoint? = nil)
         case heartbeat(Heartbeat)
         case heartbeatResponse(round: UInt64)
-        /// The follower's log has lost entries it once acknowledged; it ends here now.
+        /// Reports that the follower lost entries it had acknowledged, and that its log ends at
+        /// `last`.
         case lostEntries(last: LogIndex)
-        /// The state machine's state instead of entries the leader has no more (thesis, 5).
+        /// A snapshot, sent in place of entries that the leader has compacted (thesis, 5).
         case snapshot(Snapshot)
-        /// Campaign now, from a leader that hands over (thesis, 3.10).
+        /// Asks the target of a leadership transfer to campaign immediately (thesis, 3.10).
         case timeoutNow
-        /// Hand over leadership to a replica, from a follower that was asked to see to it.
+        /// A request to transfer leadership, which a follower forwards to its leader.
         case transferLeader(to: ReplicaID)
-        /// A linearizable read asked of a follower (thesis, 6.4).
+        /// A linearizable read that a follower forwards to its leader (thesis, 6.4).
         case readIndex(context: UInt64)
         case readIndexResponse(index: LogIndex, context: UInt64)
-        /// Entries proposed at a follower that forwards proposals.
+        /// Proposals that a follower forwards to its leader.
         case propose([Proposal])
     }
 
     public struct Append: Sendable, Equatable {
-        /// The entry before the first one carried: the follower must have it.
+        /// The index of the entry that precedes `entries`, which the follower must have.
         public var previousIndex: LogIndex
         public var previousTerm: Term
-        /// Contiguous, the first of them after `previousIndex`.
+        /// Contiguous entries that start at `previousIndex + 1`.
         public var entries: [RaftEntry]
         /// The leader's commit index, possibly beyond these entries.
         public var commit: LogIndex
@@ -69,9 +71,9 @@ public struct Message: Sendable, Equatable {
     }
 
     public struct AppendResponse: Sendable, Equatable {
-        /// Up to here the log is durable and equal to the leader's.
+        /// The index up to which the follower's log is durable and matches the leader's.
         ///
-        /// In a rejection: the `previousIndex` that did not match.
+        /// In a rejection, this is the `previousIndex` that did not match.
         public var index: LogIndex
         public var rejection: Rejection?
 
@@ -81,10 +83,10 @@ public struct Message: Sendable, Equatable {
         }
     }
 
-    /// Where the logs may match: at `index`, if the leader's term there is not above `term`.
+    /// A hint that the logs may match at `index`, if the leader's term there is not above `term`.
     public struct Rejection: Sendable, Equatable {
         public var index: LogIndex
-        /// Zero if the follower does not know.
+        /// The follower's term at `index`, or zero if it is unknown.
         public var term: Term
 
         public init(index: LogIndex, term: Term) {
@@ -96,7 +98,7 @@ public struct Message: Sendable, Equatable {
     public struct VoteRequest: Sendable, Equatable {
         public var lastIndex: LogIndex
         public var lastTerm: Term
-        /// The leader itself asked for this election: its lease does not count.
+        /// Whether the leader requested this election, in which case voters ignore its lease.
         public var isTransfer: Bool
 
         public init(lastIndex: LogIndex, lastTerm: Term, isTransfer: Bool = false) {
@@ -106,11 +108,12 @@ public struct Message: Sendable, Equatable {
         }
     }
 
-    /// An entry known to be committed.
+    /// The position of an entry that is known to be committed.
     ///
-    /// Memberships take effect when applied. A replica that has applied its own removal cannot
-    /// lead, and with a longer log does not vote for those that still count on it because they have
-    /// not heard that the removal is committed. So it tells them.
+    /// A membership takes effect when it is applied. A replica that has applied its own removal
+    /// cannot lead, and if its log is longer it also refuses to vote. Candidates that do not know
+    /// that the removal is committed still need that vote, so the refusal carries this commit
+    /// point.
     public struct CommitPoint: Sendable, Equatable {
         public var index: LogIndex
         public var term: Term
@@ -122,11 +125,11 @@ public struct Message: Sendable, Equatable {
     }
 
     public struct Heartbeat: Sendable, Equatable {
-        /// Never beyond what the follower is known to have.
+        /// The commit index, capped at the last entry that the follower is known to have.
         public var commit: LogIndex
-        /// Answered with the same number; confirms reads begun before it was sent.
+        /// A number that the response echoes, which confirms reads begun before this heartbeat.
         public var round: UInt64
-        /// The leader is about to fall silent: a follower that has everything does so too.
+        /// Whether the leader is quiescing; a follower that has the whole log then quiesces too.
         public var quiesce: Bool
 
         public init(commit: LogIndex, round: UInt64 = 0, quiesce: Bool = false) {
@@ -136,7 +139,7 @@ public struct Message: Sendable, Equatable {
         }
     }
 
-    /// An entry that has no place in the log yet.
+    /// A proposed entry that has no index or term yet.
     public struct Proposal: Sendable, Equatable {
         public var kind: RaftEntry.Kind
         public var payload: RaftPayload

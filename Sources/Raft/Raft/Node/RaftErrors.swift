@@ -1,49 +1,50 @@
-/// Why a proposal, a read or a transfer was not taken up; nothing has happened then.
+/// The reason why a proposal, read or transfer was refused; a refused call has no effect.
 public enum RaftProposalError: Error, Sendable, Equatable {
-    /// Only the leader takes proposals; this is who it may be.
+    /// This replica is not the leader; `leader` is the last known leader, if any.
     case notLeader(leader: ReplicaID?)
-    /// Leadership is being handed over; proposals are taken again if that fails.
+    /// A leadership transfer is in progress; proposals are accepted again if it fails.
     case transferInProgress(to: ReplicaID)
     /// This replica is no longer a member of the group it leads.
     case removed
-    /// `maxUncommittedBytes` of proposals are waiting to be committed.
+    /// Uncommitted proposals have reached `maxUncommittedBytes`.
     case tooManyUncommittedBytes(Int)
-    /// A change of membership is on its way: at most one at a time (thesis, 4.1).
+    /// Another membership change is pending, and only one is allowed at a time (thesis, 4.1).
     case changePending(through: LogIndex)
     /// A joint configuration must be left before anything else changes.
     case mustLeaveJoint
     /// There is no joint configuration to leave.
     case notJoint
     case invalidChange(MembershipError)
-    /// `maxPendingReads` are waiting.
+    /// Pending reads have reached `maxPendingReads`.
     case tooManyPendingReads(Int)
     /// The replica is not a voter, or not known at all.
     case notAVoter(ReplicaID)
-    /// Handing over to oneself, or a second time to the same replica.
+    /// The target is the leader itself, or a transfer to it is already in progress.
     case nothingToTransfer
 }
 
-/// Why a message was not accepted; the state has not changed.
+/// The reason why a message was not accepted; the node's state has not changed.
 public enum RaftStepError: Error, Sendable, Equatable {
-    /// It is addressed to somebody else.
+    /// The message is addressed to another replica.
     case notAddressedHere(ReplicaID)
-    /// An answer from a replica that is not a member.
+    /// The message is a response from a replica that is not a member.
     case unknownPeer(ReplicaID)
-    /// It contradicts itself.
+    /// The message is inconsistent.
     case malformed(String)
-    /// The part of the log needed to answer is still being fetched; the sender tries again.
+    /// The part of the log needed to respond is still being loaded; the sender retries.
     case logUnavailable
-    /// The leader believes this replica has entries it has not: its log has lost some.
+    /// This replica has lost entries that the leader believes it has.
     ///
-    /// It must not go on as a voter; see ``RaftNode/goOnWithoutLostEntries(in:abstaining:)``.
+    /// The replica must not continue as a voter; see
+    /// ``RaftNode/goOnWithoutLostEntries(in:votingFor:)``.
     case commitBeyondLog(commit: LogIndex, last: LogIndex)
-    /// The leader's log contradicts a committed entry: one of the two is damaged.
+    /// The leader's log contradicts a committed entry, so one of the two logs is damaged.
     case conflictsWithCommitted(index: LogIndex, commit: LogIndex)
     /// A proposal forwarded by a peer was refused.
     case proposal(RaftProposalError)
 }
 
-/// Why a node cannot be made from this configuration or this log.
+/// The reason why a node cannot be created from a configuration or a log.
 public enum RaftConfigurationError: Error, Sendable, Equatable {
     case invalid(String)
     case log(RaftLogReadError)

@@ -1,19 +1,20 @@
-/// One replica of a Raft group: the whole algorithm, and nothing else.
+/// One replica of a Raft group, as a deterministic state machine without I/O.
 ///
-/// It has no clock, socket, file, thread or source of randomness. What happens is told to it
-/// (`step`, `tick`, `propose`, …), what it wants done it says in a `Ready`, and how far that got is
-/// told to it again (`onPersisted`, `onApplied`). The same calls in the same order always have the
-/// same outcome. It has one owner and cannot be copied: a copy would vote a second time.
+/// A node has no clock, socket, file, thread or external source of randomness. The caller feeds it
+/// events (`step`, `tick`, `propose`, …), performs the work in each `Ready`, and reports the
+/// progress of that work (`onPersisted`, `onApplied`). The same calls in the same order always have
+/// the same outcome. A node has one owner and is noncopyable, because a copy could vote twice.
 ///
 /// Section numbers in comments refer to Ongaro's thesis, "Consensus: Bridging Theory and Practice".
+///
 ///
 /// | role | becomes | when |
 /// |---|---|---|
 /// | follower | pre-candidate | no leader for an election timeout |
 /// | pre-candidate | candidate | a majority would vote for it |
-/// | candidate | leader | a majority has voted, its own vote durable among them |
+/// | candidate | leader | a majority has voted, including its own durable vote |
 /// | any | follower | a higher term; a leader of this term; a majority refuses |
-/// | leader | follower | no majority heard (check-quorum); removed from the group |
+/// | leader | follower | no majority responds (check-quorum); removed from the group |
 public struct RaftNode: ~Copyable {
     public let configuration: Configuration
     public internal(set) var role = RaftRole.follower
@@ -32,12 +33,13 @@ public struct RaftNode: ~Copyable {
 
     var electionElapsed = 0
     var heartbeatElapsed = 0
-    /// The election timeout drawn for now.
+    /// The current randomized election timeout, in ticks.
     var electionTimeout = 0
     var tickCount: UInt64 = 0
     var ballots = Ballots()
 
-    /// The tick until which it keeps what it may have promised to a leader's lease before a restart.
+    /// The tick until which the node honors a leader lease that it may have granted before a
+    /// restart.
     var leaseExpiry: UInt64 = 0
 
     /// See `init(…, abstainUntil:)`.
@@ -45,32 +47,32 @@ public struct RaftNode: ~Copyable {
     var abstainUntilTerm: Term?
     /// See `init(…, votingFor:)` and `voteForLongestLog()`.
     var abstainersChoice: AbstainersChoice
-    /// The first entry of a term that is won while committed entries may be lost.
+    /// The payload of a new leader's first entry if committed entries may have been lost.
     package var lossNotice = RaftPayload.empty
     let earlierEnd: LogPosition
-    /// The term in which the group began; a replica that has lost its log may be far below it.
+    /// The term in which the group was created; a replica that lost its log may be far below it.
     package var firstTerm = Term.zero
     /// See `forceLeadership(in:)`.
     package internal(set) var isForcingLeadership = false
 
     // MARK: Leading
 
-    /// The first entry of its own term: from here on counting replicas commits (3.6.2).
+    /// The index of the leader's first entry in its term, from which majorities commit (3.6.2).
     var termStart = LogIndex.zero
     /// No change of membership is proposed until this index is applied.
     var pendingChangeIndex = LogIndex.zero
-    /// Leadership is being handed to this replica; no proposals meanwhile.
+    /// The target of the leadership transfer in progress, during which proposals are refused.
     var transferee: ReplicaID?
     /// Bytes of payload proposed in this term and not yet committed and handed out.
     var uncommittedBytes = 0
     var reads = ReadQueue()
 
-    /// Appends, or news of a commit, owed to followers when the next Ready is taken.
+    /// Whether the next Ready must send entries or a new commit index to followers.
     var owesAppends = false
 
     /// Whether learners get entries only through `sendEntries(to:maxBytes:)`.
     package var pacesLearners = false
-    /// The same for replicas that have yet to be sent committed entries.
+    /// Whether the same applies to replicas that have not yet been sent all committed entries.
     package var pacesCatchUp = false
 
     // MARK: Output
@@ -89,34 +91,38 @@ public struct RaftNode: ~Copyable {
 
     public internal(set) var isQuiescent = false
 
-    /// A node as it comes back from disk, or new with everything empty.
+    /// Creates a node from its durable state, or a new node from empty state.
     ///
-    /// The first members of a group must agree on its membership without a log: their logs start
-    /// from the same snapshot at an index above 0 if others are to join later. Those start with
-    /// nothing and an empty membership, and get both from their leader.
+    /// The initial members of a group must agree on its membership without a log. If other replicas
+    /// are to join later, the initial members' logs must start from the same snapshot at an index
+    /// above 0. A replica that joins later starts with an empty log and an empty membership, and
+    /// receives both from the leader.
+    ///
     ///
     /// - Parameters:
-    ///   - configuration: Its settings.
-    ///   - reader: What is durable of its log.
-    ///   - hardState: What is durable of term, vote and commit index.
-    ///   - membership: The membership as of `applied`, from where the state machine or its
-    ///     snapshot keeps it.
-    ///   - applied: How far the state machine is; what follows is handed out again.
-    ///   - abstainUntil: The last index this replica may have acknowledged, if entries up to there
-    ///     are lost or damaged. Until a leader has told it that it is committed that far again, it
-    ///     neither votes nor campaigns: its voice would count for a log it no longer has.
-    ///   - abstainUntilTerm: The same where that index is not known: a term above all in which this
-    ///     replica may have voted or acknowledged, which `hardState` must have reached. A leader of
-    ///     it or a later one got there without this replica, so it has everything committed with
-    ///     it before. Until an entry of such a term is committed here, it abstains.
-    ///   - other: Who gets its vote though it abstains: where this is one of two voters, the other,
-    ///     which has everything that was ever committed, and needs it.
-    ///   - earlierEnd: Where the log of this replica ended when it left the group, if it comes back
-    ///     with no more than term and vote; of one whose term is all that is known of what it may
-    ///     have promised, that term. Until its log ends there or later, it does not campaign: what
-    ///     it is told again begins with memberships of the past, and in one of them it may have
-    ///     been the only voter. Nor does it ever vote for a log that ends before.
-    /// - Throws: `RaftConfigurationError` if these do not belong together.
+    ///   - configuration: The node's settings.
+    ///   - reader: The durable log.
+    ///   - hardState: The durable term, vote and commit index.
+    ///   - membership: The membership as of `applied`, as stored by the state machine or its
+    ///     snapshot.
+    ///   - applied: The last index that the state machine has applied. Later entries are
+    ///     delivered again.
+    ///   - abstainUntil: If entries are lost or damaged, the last index that this replica may have
+    ///     acknowledged. The replica neither votes nor campaigns until a leader has advanced its
+    ///     commit index that far, because its vote would vouch for entries that it has lost.
+    ///   - abstainUntilTerm: Replaces `abstainUntil` if that index is unknown. It is a term above
+    ///     all terms in which this replica may have voted or acknowledged, and `hardState` must
+    ///     have reached it. A leader of that term or a later one was elected without this replica,
+    ///     so it has every entry that this replica helped to commit. The replica abstains until an
+    ///     entry of such a term is committed locally.
+    ///   - other: In a group of two voters, the other voter, for which this replica votes even
+    ///     while it abstains. The other voter has every committed entry and needs this vote.
+    ///   - earlierEnd: For a replica that returns to the group with only its term and vote, the
+    ///     position at which its log ended when it left. If only the term is known, pass a
+    ///     position in that term. The replica does not campaign until its log reaches this
+    ///     position, because it replays past memberships, in one of which it may have been the
+    ///     only voter. It also never votes for a log that ends before this position.
+    /// - Throws: `RaftConfigurationError` if the arguments are inconsistent.
     public init(
         configuration: Configuration,
         log reader: any RaftLogReader,
@@ -133,7 +139,7 @@ public struct RaftNode: ~Copyable {
         let first = reader.firstIndex
         let last = reader.lastIndex
         let applied = max(applied, first - 1)
-        // The commit index need not be durable: what was applied is committed all the same.
+        // The commit index need not be durable, but every applied entry is committed.
         var commit = max(hardState.commit, applied)
         guard commit <= last else { throw .invalid("commit \(commit) is beyond last \(last)") }
         let log: RaftLog
@@ -179,25 +185,26 @@ public struct RaftNode: ~Copyable {
     public var lastIndex: LogIndex { log.lastIndex }
     public var firstIndex: LogIndex { log.firstIndex }
 
-    /// Whether it does not campaign because part of its log is lost, nor vote, but for the other of
-    /// two.
+    /// Whether the replica abstains from elections because it has lost part of its log.
+    ///
+    /// It does not campaign, and it votes only for the other voter of a group of two.
     public var isAbstaining: Bool { abstainUntil != nil || abstainUntilTerm != nil }
 
-    /// Whether its log lacks what it had when it left the group.
+    /// Whether the replica's log is still shorter than it was when the replica left the group.
     public var isCatchingUp: Bool { log.end < earlierEnd }
 
-    /// Whether a majority counts on it and it has what it takes to lead.
+    /// Whether the replica may lead and has no snapshot waiting to be installed.
     var isPromotable: Bool { mayLead && log.pendingSnapshot == nil }
 
-    /// Whether it is a voter whose log allows it to campaign.
+    /// Whether the replica is a voter whose log allows it to campaign.
     package var mayLead: Bool {
         membership.isVoter(id) && (!isAbstaining || abstainersChoice == .longestLog)
             && !isCatchingUp
     }
 
-    /// Lets a replica that abstains take part in elections that all voters agree on.
+    /// Lets an abstaining replica take part in elections that are unanimous.
     ///
-    /// Only for a log that has lost nothing but entries which it never synced.
+    /// Call this only if the log has lost nothing but entries that were never synced.
     package mutating func voteForLongestLog() { abstainersChoice = .longestLog }
 
     // MARK: - Sending
@@ -206,12 +213,12 @@ public struct RaftNode: ~Copyable {
         send(body, to: to, term: term)
     }
 
-    /// Queues a message where its promise puts it.
+    /// Queues a message, either for immediate sending or for sending once the Ready is durable.
     ///
-    /// Votes and acknowledgements wait for the disk, and so does word of lost entries, which takes
-    /// acknowledgements back. So does every answer in a term that is not yet durable: nothing is
-    /// said in a term this replica could forget. (Own requests may leave earlier: a candidate's own
-    /// vote counts only once it is durable.)
+    /// Votes and acknowledgements wait for the disk, and so does `lostEntries`, which retracts
+    /// acknowledgements. Every response in a term that is not yet durable waits too, because a
+    /// crash could make the replica forget that term. Requests may be sent earlier, since a
+    /// candidate's own vote counts only once it is durable.
     mutating func send(_ body: Message.Body, to: ReplicaID, term: Term) {
         if isForcingLeadership { return }
         let message = Message(from: id, to: to, term: term, body: body)
@@ -262,7 +269,8 @@ public struct RaftNode: ~Copyable {
             progress[own].becomeReplicate()
             progress[own].isRecentlyActive = true
         }
-        // A change it has in its log may or may not be committed: none is added before it knows.
+        // A membership change in the log may be uncommitted, so no new one is allowed until the log
+        // is applied.
         pendingChangeIndex = log.lastIndex
         termStart = log.lastIndex + 1
         log.append(RaftEntry(index: termStart, term: term, payload: firstEntry))
@@ -301,7 +309,7 @@ public struct RaftNode: ~Copyable {
         )
     }
 
-    /// Makes the table of replicas agree with the membership.
+    /// Updates the progress table to match the membership.
     mutating func followMembership() {
         let next = max(log.lastIndex, LogIndex(1))
         progress.follow(membership, next: next, window: newWindow())

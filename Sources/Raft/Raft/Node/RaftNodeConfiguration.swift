@@ -1,89 +1,101 @@
 extension RaftNode {
-    /// How reads that must not be stale are answered (thesis, 6.4).
+    /// The way in which linearizable reads are confirmed (thesis, 6.4).
     public enum ReadMode: Sendable, Equatable {
-        /// Each batch of reads is confirmed by a majority: safe whatever clocks do.
+        /// A majority confirms each batch of reads, which is safe regardless of clocks.
         case readIndex
-        /// The leader answers alone while a majority has promised, by answering a heartbeat, not
-        /// to vote for an election timeout. Safe only if clocks run at nearly the same speed, and if
-        /// nobody calls `campaign()` without knowing that the leader is dead. A replica that comes
-        /// back votes for nobody for an election timeout, since it may have promised that before.
+        /// The leader serves reads locally while it holds a lease.
+        ///
+        /// A follower that responds to a heartbeat guarantees not to vote for an election timeout,
+        /// and a majority of such responses is a lease. This is safe only if clocks run at nearly
+        /// the same speed, and if `campaign()` is called only when the leader is known to be down.
+        /// A restarted replica refuses to vote for an election timeout, since it may have granted a
+        /// lease before the restart.
         case lease
     }
 
-    /// The settings of one replica; those of a group should agree.
+    /// The settings of one replica, which should be the same throughout a group.
     public struct Configuration: Sendable {
-        /// This replica.
+        /// The id of this replica.
         public var id: ReplicaID
 
-        /// Ticks without a leader before an election; each is drawn from one to two times this.
+        /// The minimum election timeout in ticks; each timeout is drawn from one to two times this.
         public var electionTicks = 10
 
-        /// Ticks between heartbeats; a tenth of `electionTicks` tolerates lost ones.
+        /// The ticks between heartbeats; a tenth of `electionTicks` tolerates lost heartbeats.
         public var heartbeatTicks = 1
 
-        /// Asks before it disturbs: a replica that cannot win does not raise the term.
+        /// Whether a pre-vote precedes elections, so a replica that cannot win does not raise the
+        /// term.
         public var preVote = true
 
-        /// A leader that does not hear from a majority for an election timeout steps down, and a
-        /// follower that hears from its leader ignores candidates.
+        /// Whether a leader steps down when no majority responds for an election timeout.
+        ///
+        /// If so, a follower also ignores candidates while it receives messages from its leader.
         public var checkQuorum = true
 
-        /// Appends sent to one follower and not yet acknowledged.
+        /// The maximum number of unacknowledged appends per follower.
         public var maxInflightMessages = 256
 
-        /// Bytes sent to one follower and not yet acknowledged: at least bandwidth times round
-        /// trip, or the follower is never kept busy.
+        /// The maximum number of unacknowledged bytes per follower.
+        ///
+        /// Set this to at least bandwidth times round-trip time, or replication cannot fill the
+        /// link.
         public var maxInflightBytes = 16 << 20
 
-        /// Bytes of entries in one append; one larger entry still goes.
+        /// The maximum bytes of entries per append; a single larger entry is still sent.
         public var maxMessageBytes = 1 << 20
 
-        /// Bytes of committed entries handed out and not yet applied; one larger entry still goes.
+        /// The maximum bytes of committed entries that are delivered and not yet applied.
+        ///
+        /// A single larger entry is still delivered.
         public var maxCommittedBytesPerReady = 8 << 20
 
-        /// Ticks without news of a snapshot on its way before it counts as lost.
+        /// The ticks without progress after which a snapshot transfer counts as failed.
         ///
-        /// News is `reportSnapshotProgress`; without such reports, longer than any takes.
+        /// Progress is reported with `reportSnapshotProgress`. A caller that does not report it
+        /// must allow more time than the longest transfer takes.
         public var snapshotTicks = 1_000
 
-        /// Bytes proposed and not yet committed; beyond it proposals are refused.
+        /// The maximum bytes of uncommitted proposals, beyond which proposals are refused.
         public var maxUncommittedBytes = 64 << 20
 
-        /// Reads waiting for a majority's confirmation.
+        /// The maximum number of reads that wait for a majority's confirmation.
         public var maxPendingReads = 65_536
 
-        /// How soon it campaigns: 0 later than others, 1 ordinary, 2 and more sooner.
+        /// The election priority: 0 campaigns later than others, 1 is normal, and 2 or more sooner.
         ///
-        /// It only shifts timeouts: a reluctant replica still leads if nobody else will.
+        /// The priority only shifts timeouts, so a replica with priority 0 still leads if no other
+        /// does.
         public var priority = 1
 
         public var readMode = ReadMode.readIndex
 
-        /// A leader no longer among the voters stops leading once that is applied.
+        /// Whether a leader steps down when it applies its own removal from the voters.
         public var stepDownOnRemoval = true
 
-        /// Followers refuse proposals instead of passing them on.
+        /// Whether followers refuse proposals instead of forwarding them to the leader.
         public var disableProposalForwarding = true
 
-        /// Appends are made when a Ready is taken, one for all that was proposed since the last,
-        /// instead of one a proposal.
+        /// Whether each Ready batches all new proposals into appends, instead of one append per
+        /// proposal.
         public var batchesAppends = true
 
-        /// Followers learn of commits at once; otherwise with the next append or heartbeat.
+        /// Whether a new commit index is sent at once, instead of with the next append or
+        /// heartbeat.
         public var broadcastsCommit = true
 
-        /// Committed entries may be handed out in the very Ready that makes them durable.
+        /// Whether committed entries may be delivered in the same Ready that makes them durable.
         ///
-        /// The caller then applies them only after writing that Ready. For callers that write
-        /// synchronously.
+        /// The caller must then write that Ready before applying them. This suits callers that
+        /// write synchronously.
         public var appliesWithinReady = false
 
-        /// Takes membership changes as they come, even while one is pending.
+        /// Whether membership changes are accepted unchecked, even while another one is pending.
         ///
-        /// For callers that validate changes themselves; unsafe otherwise.
+        /// This is safe only if the caller validates the changes itself.
         public var disableChangeValidation = false
 
-        /// Where the randomness of election timeouts starts; different in each replica.
+        /// The seed for randomized election timeouts, which must differ between replicas.
         public var randomSeed: UInt64
 
         public init(id: ReplicaID, randomSeed: UInt64) {

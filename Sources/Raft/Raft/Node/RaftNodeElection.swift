@@ -2,26 +2,27 @@ extension RaftNode {
     enum CampaignKind {
         case preVote
         case election
-        /// Asked for by the leader itself.
+        /// An election that the leader requested.
         case transfer
     }
 
     /// Starts an election, as if the election timeout had passed.
     ///
-    /// Nothing happens where it leads already, may not lead, or has committed changes of
-    /// membership it has not applied: it would count the wrong majority.
+    /// The call has no effect if the replica is already the leader, may not lead, or has committed
+    /// membership changes that are not yet applied, with which it would count the wrong majority.
     ///
-    /// - Parameter asksFirst: Whether a pre-vote finds out whether it would win, where the
-    ///   configuration has it so. Without one a term is spent, and a message to and fro is saved:
-    ///   for a group that nobody can have led yet.
+    ///
+    /// - Parameter asksFirst: Whether to hold a pre-vote first, if the configuration enables it.
+    ///   Skipping the pre-vote always uses up a term but saves a round trip, which suits a group
+    ///   that cannot have had a leader yet.
     public mutating func campaign(asksFirst: Bool = true) {
         wake()
         startCampaign(asksFirst && configuration.preVote ? .preVote : .election)
     }
 
-    /// Has a leader of `floor` or an earlier term stand for election in the term after `floor`.
+    /// Makes a leader of term `floor` or earlier campaign in the term after `floor`.
     ///
-    /// As in a transfer, the voters disregard the lease, which is its own.
+    /// As in a transfer, the voters ignore the lease, since it belongs to the candidate.
     package mutating func campaign(above floor: Term) {
         guard role == .leader, term <= floor, !isForcingLeadership else { return }
         wake()
@@ -46,12 +47,12 @@ extension RaftNode {
         for voter in membership.allVoters where voter != id {
             send(isPreVote ? .preVote(request) : .vote(request), to: voter, term: term)
         }
-        // A pre-vote promises nothing, so the own one counts at once. The own vote counts in
-        // onPersisted.
+        // A pre-vote is not binding, so the replica's own pre-vote counts at once. Its real vote
+        // counts in onPersisted.
         if isPreVote { record(ownVote, of: id) }
     }
 
-    /// Whether it would count the right majority.
+    /// Whether the replica is promotable and would count votes against the current membership.
     private var mayCampaign: Bool { isPromotable && !hasUnappliedChange }
 
     private var hasUnappliedChange: Bool {
@@ -71,20 +72,23 @@ extension RaftNode {
 
     func hasVoted(_ id: ReplicaID) -> Bool { ballots[id] != nil }
 
-    /// Two voters elect only together, so there the condition just shows who may lack entries.
+    /// The kind of vote that this replica casts.
+    ///
+    /// Two voters always need both votes, so there a conditional vote only marks the replica that
+    /// may lack entries.
     var ownVote: Ballots.Vote {
         guard isAbstaining else { return .granted }
         let isConditional = abstainersChoice == .longestLog || membership.allVoters.count == 2
         return isConditional ? .conditional : .granted
     }
 
-    /// Counts a vote, the first of each replica, and acts on the outcome.
+    /// Counts a vote, unless the voter has already voted, and acts on the outcome.
     mutating func record(_ vote: Ballots.Vote, of voter: ReplicaID) {
         ballots.record(vote, of: voter)
         if isForcingLeadership { return becomeLeader() }
         switch (ballots.result(in: membership), role) {
         case (.pending, _): break
-        // It has heard of a change since it began, or is no voter any more.
+        // The replica learned of a membership change during the campaign, or is no longer a voter.
         case (.won, .preCandidate) where !mayCampaign, (.won, .candidate) where !mayCampaign:
             becomeFollower(term: term, leader: nil)
         case (.won, .preCandidate): runCampaign(.election)
@@ -99,7 +103,7 @@ extension RaftNode {
 
     /// Decides on a request for a vote (3.4, 3.6.1) or a pre-vote (9.6).
     mutating func respond(_ request: Message.VoteRequest, of message: Message, isPreVote: Bool) {
-        // Learners answer too: the candidate's membership may be newer than ours (4.2.1).
+        // Learners respond too, because the candidate's membership may be newer than ours (4.2.1).
         let isFree =
             vote == message.from || (vote == nil && leader == nil)
             || (isPreVote && message.term > term)
@@ -118,14 +122,14 @@ extension RaftNode {
         )
     }
 
-    /// Whether the candidate has everything that may have been committed with this one's help.
+    /// Whether the candidate has every entry that this replica may have helped to commit.
     ///
-    /// To one that abstains its log does not tell. Of two voters the other has it all, and whatever
-    /// goes beyond that one's log was never committed.
+    /// An abstaining replica cannot decide that from its own log. In a group of two, the other
+    /// voter has every committed entry, and entries beyond its log were never committed.
     private func hasEnough(_ request: Message.VoteRequest, of candidate: ReplicaID) -> Bool {
         let end = LogPosition(term: request.lastTerm, index: request.lastIndex)
         guard isAbstaining else { return end >= max(log.end, earlierEnd) }
-        // The commit point is what marks its vote as conditional.
+        // The commit point marks the vote as conditional.
         guard end >= earlierEnd, let commitPoint else { return false }
         switch abstainersChoice {
         case .nobody: return false
@@ -141,7 +145,7 @@ extension RaftNode {
         return Message.CommitPoint(index: log.commit, term: term)
     }
 
-    /// Commits what another replica knows to be committed, if it is here: true in any term.
+    /// Advances the commit index to a peer's commit point if the log has that entry, in any term.
     mutating func learn(_ commit: Message.CommitPoint) {
         guard role != .leader, commit.index > log.commit, commit.index <= log.lastIndex,
             (try? log.term(at: commit.index)) == commit.term
@@ -149,7 +153,7 @@ extension RaftNode {
         log.commit(through: commit.index)
     }
 
-    /// Whether it has heard from a leader so recently that it ignores candidates (9.6, 4.2.3).
+    /// Whether the leader was in contact so recently that candidates are ignored (9.6, 4.2.3).
     var hasLeaderLease: Bool {
         if tickCount < leaseExpiry { return true }
         return configuration.checkQuorum && leader != nil
@@ -167,10 +171,10 @@ extension RaftNode {
         }
     }
 
-    /// Sets the election timeout now in force, for tests that need to know it.
+    /// Sets the current election timeout, for tests that need a known value.
     public mutating func setElectionTimeout(ticks: Int) { electionTimeout = ticks }
 
-    /// A tick of the clock has passed.
+    /// Advances the node's logical clock by one tick.
     public mutating func tick() {
         guard !isQuiescent, !isForcingLeadership else { return }
         tickCount += 1
@@ -200,7 +204,7 @@ extension RaftNode {
         repeatTransfer()
     }
 
-    /// Steps down unless a majority has been heard from since the last time (6.2).
+    /// Steps down unless a majority has been active since the last check (6.2).
     private mutating func checkQuorum() {
         let result = membership.voteResult { voter in
             voter == id || progress.of(voter)?.isRecentlyActive == true

@@ -9,7 +9,7 @@ extension RaftNode {
             for entry in append.entries where entry.index <= log.commit {
                 try checkCommitted(entry.index, entry.term)
             }
-            // Old: everything committed matches.
+            // The append is stale, and all committed entries match the leader's.
             acknowledge(log.commit, to: leader)
             return
         }
@@ -33,12 +33,13 @@ extension RaftNode {
         acknowledge(last, to: leader)
     }
 
-    /// Throws if the leader has another entry at a committed index: a voter has broken a promise.
+    /// Throws if the leader has a different entry at a committed index, which violates Raft's
+    /// safety.
     private func checkCommitted(_ index: LogIndex, _ term: Term) throws(RaftStepError) {
         guard term > .zero, let latest = try? log.term(at: log.commit), latest > .zero else {
             return
         }
-        // Of a compacted entry it is only known that its term is not above the latest.
+        // For a compacted entry, only an upper bound of its term is known.
         let own = (try? log.term(at: index)) ?? .zero
         guard own == .zero ? term <= latest : term == own else {
             throw .conflictsWithCommitted(index: index, commit: log.commit)
@@ -57,8 +58,9 @@ extension RaftNode {
         }
     }
 
-    /// The first entry the log does not hold; those it holds are never written again, however old
-    /// or repeated the message is.
+    /// Returns the position in `append` of the first entry that the log lacks.
+    ///
+    /// Entries that the log already has are never rewritten, even for a stale or duplicate message.
     private func firstNew(of append: Message.Append) throws(RaftStepError) -> Int? {
         if append.entries.isEmpty { return nil }
         #if CHRONIK_PLANT
@@ -90,7 +92,7 @@ extension RaftNode {
         reportLostEntries(to: leader)
     }
 
-    /// A leader that counts on entries this replica has lost would not look for them.
+    /// Reports lost entries, which the leader believes are replicated and would not resend.
     private mutating func reportLostEntries(to leader: ReplicaID) {
         if isAbstaining { send(.lostEntries(last: log.lastIndex), to: leader) }
     }
@@ -112,13 +114,14 @@ extension RaftNode {
         }
     }
 
-    /// Starts over from a snapshot, unless the log holds what it stands for (5).
+    /// Restores from a snapshot, unless the log already has the entries that it covers (5).
     mutating func accept(
         _ snapshot: Snapshot,
         from leader: ReplicaID
     ) throws(RaftStepError) {
         let metadata = snapshot.metadata
-        // It may be older than this replica's membership: the log that follows will add it.
+        // The snapshot may predate this replica's addition to the group, which later entries
+        // contain.
         if metadata.index <= log.commit {
             acknowledge(log.commit, to: leader)
             return
@@ -137,15 +140,17 @@ extension RaftNode {
         acknowledge(log.lastIndex, to: leader)
     }
 
-    /// Goes on without entries that it had acknowledged and has no more, as the leader's word shows:
-    /// ``RaftStepError/commitBeyondLog(commit:last:)``.
+    /// Continues after ``RaftStepError/commitBeyondLog(commit:last:)`` showed that entries are
+    /// lost.
     ///
-    /// As after a start that finds them lost it listens to no leader of before, so that the next one
-    /// is elected by those that have everything: see `init(…, abstainUntilTerm:)`.
+    /// As when the loss is found at startup, the replica ignores leaders of earlier terms, so that
+    /// the next leader is elected by replicas with complete logs. See `init(…, abstainUntilTerm:)`.
+    ///
     ///
     /// - Parameters:
-    ///   - term: Above all terms in which it may have voted or acknowledged; it goes there.
-    ///   - other: As of `init(…, votingFor:)`.
+    ///   - term: The term to move to, which must be above all terms in which the replica may have
+    ///     voted or acknowledged.
+    ///   - other: See `init(…, votingFor:)`.
     public mutating func goOnWithoutLostEntries(in term: Term, votingFor other: ReplicaID?) {
         precondition(term > self.term, "term \(term) is not above \(self.term)")
         becomeFollower(term: term, leader: nil)
@@ -153,7 +158,8 @@ extension RaftNode {
         abstainersChoice = AbstainersChoice(other: other)
     }
 
-    /// What it may have promised is committed again, and here.
+    /// Ends abstention once every entry that the replica may have acknowledged is committed
+    /// locally.
     mutating func liftAbstention() {
         if let abstainUntil, log.commit >= abstainUntil { self.abstainUntil = nil }
         if let abstainUntilTerm, let term = try? log.term(at: log.commit), term >= abstainUntilTerm

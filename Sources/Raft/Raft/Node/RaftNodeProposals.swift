@@ -1,7 +1,7 @@
-/// Where proposals got their place in the log.
+/// The indexes and term at which proposals were appended.
 ///
-/// They are committed if an entry of this term at `last` is applied; if another term's entry
-/// appears there, they are lost.
+/// The proposals are committed if the entry applied at `last` has this term. If that entry has
+/// another term, they are lost.
 public struct ProposalReceipt: Sendable, Equatable {
     public var first: LogIndex
     public var last: LogIndex
@@ -15,11 +15,12 @@ public struct ProposalReceipt: Sendable, Equatable {
 }
 
 extension RaftNode {
-    /// Appends entries to the log of the leader, all or none.
+    /// Appends entries to the leader's log, either all or none.
     ///
-    /// - Parameter payloads: At least one; each becomes an entry.
-    /// - Returns: Where they are in the log.
-    /// - Throws: `RaftProposalError`; then none of them is in the log.
+    ///
+    /// - Parameter payloads: One payload per entry; must not be empty.
+    /// - Returns: The position of the entries in the log.
+    /// - Throws: `RaftProposalError`, in which case no entry was appended.
     @discardableResult
     public mutating func propose(
         _ payloads: [RaftPayload]
@@ -50,10 +51,10 @@ extension RaftNode {
         return ProposalReceipt(first: index, last: index, term: term)
     }
 
-    /// Appends a change of membership to the log of the leader.
+    /// Appends a membership change to the leader's log.
     ///
-    /// It takes effect on each replica when that applies it (`onApplied`). Only one is under way
-    /// at any time (4.1): until the last one is applied here, others are refused.
+    /// The change takes effect on each replica when that replica applies it (`onApplied`). Only one
+    /// change is in progress at a time (4.1): others are refused until the leader has applied it.
     @discardableResult
     public mutating func propose(
         _ change: ConfigurationChange
@@ -72,20 +73,20 @@ extension RaftNode {
         return ProposalReceipt(first: index, last: index, term: term)
     }
 
-    /// Whether it leads in that term and appends what is proposed, as long as that is not too much.
+    /// Returns whether the replica leads in `term` and accepts proposals, byte limits aside.
     ///
-    /// `mutating` only so that it is asked in place: a copy of a node counts references to all of
-    /// its parts, and this is asked for every batch.
+    /// The method is `mutating` only to run in place. It is called per batch, and a copy of the
+    /// node would retain and release each of its parts.
     public mutating func takesProposals(in term: Term) -> Bool {
         self.term == term && role == .leader && transferee == nil && progress.place(of: id) != nil
     }
 
-    /// Whether this replica may append so much now.
+    /// Throws unless this replica may append `bytes` now, and counts them as uncommitted.
     private mutating func admit(bytes: Int) throws(RaftProposalError) {
         guard role == .leader else { throw .notLeader(leader: leader) }
         guard progress.place(of: id) != nil else { throw .removed }
         if let transferee { throw .transferInProgress(to: transferee) }
-        // A single proposal larger than the limit must get through some time.
+        // A proposal larger than the limit is admitted when nothing else is uncommitted.
         if bytes > 0 && uncommittedBytes > 0
             && uncommittedBytes + bytes > configuration.maxUncommittedBytes
         {
@@ -95,17 +96,17 @@ extension RaftNode {
         uncommittedBytes += bytes
     }
 
-    /// Passes proposals on to the leader, which gives no receipt.
+    /// Forwards proposals to the leader, which returns no receipt.
     public mutating func forwardProposal(
         _ payloads: [RaftPayload]
     ) throws(RaftProposalError) {
         try forward(payloads.map { Message.Proposal(payload: $0) })
     }
 
-    /// Passes a change of membership on to the leader, which gives no receipt.
+    /// Forwards a membership change to the leader, which returns no receipt.
     ///
-    /// The leader checks it like a change of its own. Like any message it may be lost, delayed or
-    /// repeated, so watch `membership` for the outcome.
+    /// The leader validates it like a local change. The message may be lost, delayed or duplicated,
+    /// so watch `membership` for the outcome.
     public mutating func forwardProposal(_ change: ConfigurationChange) throws(RaftProposalError) {
         try forward([Message.Proposal(kind: .configuration, payload: change.encoded())])
     }
@@ -118,7 +119,7 @@ extension RaftNode {
         send(.propose(proposals), to: leader, term: .zero)
     }
 
-    /// Takes proposals that a follower passed on, or passes them on in turn.
+    /// Appends proposals that a follower forwarded, or forwards them again.
     mutating func take(_ proposals: [Message.Proposal]) throws(RaftProposalError) {
         guard role == .leader else {
             guard let leader, !configuration.disableProposalForwarding else {
@@ -132,7 +133,7 @@ extension RaftNode {
             case .normal:
                 try propose(proposal.payload)
             case .configuration:
-                // Unreadable, it would change nothing: it is not worth an entry.
+                // An undecodable change would have no effect, so it is not appended.
                 guard let change = try? ConfigurationChange(decoding: proposal.payload) else {
                     break
                 }
@@ -158,7 +159,7 @@ extension RaftNode {
     mutating func carryOutChanges(through index: LogIndex) {
         while let (place, change) = handedChanges.first, place <= index {
             handedChanges.removeFirst()
-            // A change that does not fit changes nothing, on every replica alike.
+            // Every replica ignores an invalid change in the same way.
             guard let next = try? membership.applying(change) else { continue }
             adopt(next)
         }
@@ -172,12 +173,12 @@ extension RaftNode {
             becomeFollower(term: term, leader: nil)
             return
         }
-        // Those that are left may be a majority that has answered already.
+        // The remaining voters may form a majority that has already responded.
         confirmReads()
         if advanceCommit() {
             broadcastAppends()
         } else {
-            // New replicas are asked at once how far they are.
+            // Probe new replicas immediately.
             for place in progress.replicas.indices where progress[place].id != id {
                 sendAppend(to: place, evenIfEmpty: false)
             }
@@ -185,7 +186,7 @@ extension RaftNode {
         if let transferee, !next.isVoter(transferee) { self.transferee = nil }
     }
 
-    /// Ends a joint configuration that ends by itself, once nothing else is pending (4.3).
+    /// Leaves a joint configuration with `autoLeave`, once no other change is pending (4.3).
     mutating func leaveJointIfDue() {
         guard role == .leader, membership.autoLeave, log.applied >= pendingChangeIndex,
             progress.place(of: id) != nil

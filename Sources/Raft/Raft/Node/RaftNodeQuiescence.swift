@@ -1,13 +1,14 @@
-/// An idle group costs nothing: no ticks are counted and no heartbeats sent.
+/// Quiescence, in which an idle group counts no ticks and sends no heartbeats.
 ///
-/// The leader falls silent when nothing is left to do, and takes its followers with it. From then
-/// on only the caller knows whether the leader's node is alive: when it is not, the caller wakes
+/// The leader quiesces when it has no work left, and its followers quiesce with it. From then on,
+/// only the caller knows whether the leader's node is alive. If that node fails, the caller wakes
 /// the followers, and their election timeouts run.
 extension RaftNode {
-    /// Falls silent, if there is nothing left to do for any follower that is alive.
+    /// Quiesces the group if the leader has no work left for any running follower.
     ///
-    /// - Parameter dead: Replicas known to be down; they do not keep the others awake.
-    /// - Returns: Whether it is silent now. Then a last heartbeat takes the followers along.
+    ///
+    /// - Parameter dead: Replicas that are known to be down, which do not prevent quiescence.
+    /// - Returns: Whether the node is quiescent. A final heartbeat quiesces the followers.
     @discardableResult
     public mutating func quiesce(ignoring dead: [ReplicaID] = []) -> Bool {
         guard role == .leader, !isQuiescent, canQuiesce(ignoring: dead) else { return isQuiescent }
@@ -27,12 +28,12 @@ extension RaftNode {
         }
     }
 
-    /// Goes on where it stopped; anything that happens to the node does this by itself.
+    /// Ends quiescence; any proposal, read or message also does this automatically.
     public mutating func wake() {
         guard isQuiescent else { return }
         isQuiescent = false
         guard role == .leader else { return }
-        // Nobody spoke while all were silent: that is no reason to step down.
+        // The lack of messages during quiescence is no reason to step down.
         electionElapsed = 0
         heartbeatElapsed = 0
         for place in progress.replicas.indices { progress[place].isRecentlyActive = true }

@@ -1,11 +1,12 @@
 extension RaftNode {
-    /// Asks for an index that, once applied, shows everything committed before this call (6.4).
+    /// Requests a read index: once it is applied, all earlier commits are visible (6.4).
     ///
-    /// The answer comes as a `ReadState`. It may never come (leadership lost, messages lost): the
-    /// caller asks again after a while, under a new context.
+    /// The result arrives as a `ReadState`. It may never arrive if leadership or messages are lost,
+    /// so the caller retries after a timeout, with a new context.
     ///
-    /// - Parameter context: Given back with the answer.
-    /// - Throws: `RaftProposalError` if there is nobody to ask.
+    ///
+    /// - Parameter context: A value that is returned in the `ReadState`.
+    /// - Throws: `RaftProposalError` if no leader is known or too many reads are pending.
     public mutating func readIndex(context: UInt64) throws(RaftProposalError) {
         wake()
         guard role == .leader else {
@@ -19,10 +20,10 @@ extension RaftNode {
         takeRead(context: context, from: nil)
     }
 
-    /// The clock stood still for longer than a tick: promises counted in ticks may be void.
+    /// Reports that ticks stalled for longer than one interval, so a lease may have expired.
     ///
-    /// With lease reads the caller must say so before it asks for the next read; reads then wait
-    /// for a majority until a later heartbeat is answered.
+    /// With lease reads, the caller must report a stall before it requests the next read. Reads
+    /// then wait for a majority until a later heartbeat is acknowledged.
     public mutating func onClockStall() { reads.breakLease() }
 
     mutating func takeRead(context: UInt64, from follower: ReplicaID?) {
@@ -31,7 +32,8 @@ extension RaftNode {
         if knowsCommit { begin(read) } else { reads.postpone(read) }
     }
 
-    /// Until it has committed in its own term a leader does not know what is committed.
+    /// Whether the leader has committed in its own term, before which its commit index may be
+    /// stale.
     private var knowsCommit: Bool {
         #if CHRONIK_PLANT
         if PlantedFault.inForce == .readBeforeNoOp { return true }
@@ -62,7 +64,7 @@ extension RaftNode {
         reads.wait(read)
     }
 
-    /// Answers the reads of all rounds that a majority of each voter set has answered.
+    /// Completes the reads of all rounds that a majority of each voter set has acknowledged.
     mutating func confirmReads() {
         let current = reads.currentRound
         let confirmed = membership.committedIndex { voter in

@@ -1,5 +1,5 @@
 extension RaftNode {
-    /// Whether `ready()` has something to say.
+    /// Whether `ready()` would return any work.
     public var hasReady: Bool {
         log.tail.hasPending || !messages.isEmpty || !persistedMessages.isEmpty
             || !readStates.isEmpty || owesAppends || log.hasUnwrittenSnapshot
@@ -18,21 +18,21 @@ extension RaftNode {
 
     var currentSoftState: SoftState { SoftState(role: role, leader: leader) }
 
-    /// Everything that is to be done since the last Ready; see `Ready` for the order.
+    /// Returns the work that has accumulated since the last Ready; see `Ready` for its order.
     public mutating func ready() -> Ready {
         var ready = Ready(number: 0)
         fill(&ready)
         return ready
     }
 
-    /// ``hasReady`` and ``ready()`` in place, for a Ready that is new or has been through ``recycle(_:)``.
+    /// Combines ``hasReady`` and ``ready()``, filling a new or recycled (``recycle(_:)``) Ready.
     package mutating func takeReady(into ready: inout Ready) -> Bool {
         guard hasReady else { return false }
         fill(&ready)
         return true
     }
 
-    /// Writes only the parts that have something to say, so that a turn costs what has changed.
+    /// Sets only the fields that have content, so the cost is proportional to what changed.
     private mutating func fill(_ ready: inout Ready) {
         readyNumber += 1
         ready.number = readyNumber
@@ -51,7 +51,7 @@ extension RaftNode {
         if !readStates.isEmpty { swap(&ready.readStates, &readStates) }
         reads.closeRound()
         ready.mustSync = hasVotedOrAcknowledged || lastEntry != nil || snapshotIndex != nil
-        // Nothing waits for a mere commit index to be durable.
+        // A change of only the commit index need not become durable.
         guard ready.mustSync else { return }
         log.wrote(
             readyNumber,
@@ -90,18 +90,18 @@ extension RaftNode {
         return entries
     }
 
-    /// A change that cannot be read changes nothing, on every replica alike.
+    /// Records a membership change; every replica ignores an undecodable one in the same way.
     private mutating func remember(_ entry: RaftEntry) {
         guard let change = try? ConfigurationChange(decoding: entry.payload) else { return }
         handedChanges.append((entry.index, change))
     }
 
-    /// Everything up to and including this Ready is durable, and its snapshot installed.
+    /// Reports that a Ready and all earlier ones are durable, and their snapshots installed.
     ///
-    /// This is where the node acknowledges to itself: its own vote and its own entries count from
-    /// here, and no earlier.
+    /// The node's own vote and its own entries count toward a majority only after this call.
     ///
-    /// - Parameter number: The number of a Ready; it covers those before it.
+    ///
+    /// - Parameter number: The number of the Ready.
     public mutating func onPersisted(_ number: UInt64) {
         precondition(number <= readyNumber, "Ready \(number) persisted, \(readyNumber) handed out")
         if let state = log.persisted(through: number) {
@@ -123,11 +123,12 @@ extension RaftNode {
         if advanceCommit() { broadcastAppends() }
     }
 
-    /// The state machine has applied everything up to an index.
+    /// Reports that the state machine has applied all entries up to `index`.
     ///
-    /// Changes of membership up to there take effect here.
+    /// Membership changes among those entries take effect in this call.
     ///
-    /// - Parameter index: At most the last of the committed entries handed out.
+    ///
+    /// - Parameter index: At most the index of the last committed entry that was delivered.
     public mutating func onApplied(_ index: LogIndex) {
         carryOutChanges(through: index)
         log.applied(through: index)
@@ -135,9 +136,9 @@ extension RaftNode {
         if isForcingLeadership { removeNextMember() }
     }
 
-    /// Empties a Ready that has been carried out, so that any node can use it again.
+    /// Empties a completed Ready, so that any node can reuse it.
     ///
-    /// The arrays of its applied entries and of its messages are used again, if they are short.
+    /// Its arrays of committed entries and messages are reused if they are short.
     package mutating func recycle(_ ready: inout Ready) {
         if !ready.entries.isEmpty { ready.entries = [] }
         if ready.snapshot != nil { ready.snapshot = nil }
@@ -148,7 +149,7 @@ extension RaftNode {
         while !ready.messages.isEmpty { ready.messages.removeLast() }
     }
 
-    /// The reader can deliver what it could not before.
+    /// Reports that entries which were temporarily unavailable can now be read.
     public mutating func onLogReadable() {
         log.waitsForReader = false
         guard role == .leader else { return }

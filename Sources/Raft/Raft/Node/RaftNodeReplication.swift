@@ -18,8 +18,8 @@ extension RaftNode {
         case .heartbeatResponse(let round):
             takeHeartbeatResponse(place, round: round)
         case .lostEntries(let last):
-            // Only while it counts on them: once it does not, the search for where the logs match
-            // is under way, and must not start over with every answer.
+            // Restart only while `match` covers the lost entries. Afterwards the leader is already
+            // probing, and must not start over with every report.
             guard progress[place].match > last else { break }
             progress[place].restart(next: min(last, log.lastIndex) + 1)
             sendAppend(to: place, evenIfEmpty: true)
@@ -28,7 +28,7 @@ extension RaftNode {
         }
     }
 
-    /// The follower's log does not match there: find where it does.
+    /// Handles a rejected append by probing for the index at which the logs match.
     private mutating func stepDown(
         _ place: Int,
         rejected: LogIndex,
@@ -52,11 +52,12 @@ extension RaftNode {
         case .replicate:
             progress[place].freeInflight(through: index)
         case .snapshot(let pending):
-            // Whether or not a report of the snapshot ever comes: the logs are connected.
+            // The follower has reached the leader's log, so no snapshot report is needed.
             if progress[place].match + 1 >= log.firstIndex {
                 progress[place].becomeReplicate()
             } else if progress[place].match >= pending {
-                // It has all of it, and the log begins later by now: it needs a newer one.
+                // The follower has the snapshot, but the log was compacted since, so it needs a
+                // newer one.
                 progress[place].becomeProbe()
             }
         }
@@ -79,13 +80,13 @@ extension RaftNode {
         if progress[place].pendingSnapshot != nil,
             tickCount - progress[place].snapshotTick >= UInt64(configuration.snapshotTicks)
         {
-            // Neither an answer nor a report: it was lost, or its report was.
+            // Neither a response nor a report arrived, so the snapshot or its report was lost.
             reportSnapshot(progress[place].id, success: false)
         }
         if progress[place].snapshotBlockedUntil <= tickCount {
             progress[place].isFlowPaused = false
         }
-        // Whatever was in flight may be lost: without this nobody would find out.
+        // In-flight appends may have been lost, which only another append can detect.
         if progress[place].match < log.lastIndex || progress[place].state == .probe {
             sendAppend(to: place, evenIfEmpty: true)
         }
@@ -108,7 +109,7 @@ extension RaftNode {
         return true
     }
 
-    /// Where counting replicas begins to commit.
+    /// The first index that a majority of replicas is enough to commit.
     private var firstCountable: LogIndex {
         #if CHRONIK_PLANT
         if PlantedFault.inForce == .commitOfOldTerm { return .zero }
@@ -116,7 +117,7 @@ extension RaftNode {
         return termStart
     }
 
-    /// Brings news to all followers: now, or with the next Ready.
+    /// Sends new entries and the commit index to all followers, now or with the next Ready.
     mutating func broadcastAppends() {
         if configuration.batchesAppends {
             owesAppends = true
@@ -127,7 +128,7 @@ extension RaftNode {
         }
     }
 
-    /// Sends what gathered since the last Ready, one stream a follower.
+    /// Sends each follower the entries that have accumulated since the last Ready.
     mutating func sendOwedAppends() {
         guard owesAppends else { return }
         owesAppends = false
@@ -162,7 +163,7 @@ extension RaftNode {
         return isPacedCatchUp(place) && !isPacedLearner(place)
     }
 
-    /// The last entry that was sent to a replica and is not acknowledged.
+    /// Returns the index of the last unacknowledged entry that was sent to a replica.
     package func lastInFlight(to peer: ReplicaID) -> LogIndex? {
         guard role == .leader, let place = progress.place(of: peer),
             progress[place].inflight.count > 0
@@ -181,9 +182,10 @@ extension RaftNode {
         return sendAppend(to: place, evenIfEmpty: false, maxBytes: limit)
     }
 
-    /// Without `maxBytes` the append has no entries.
+    /// Sends one append, which has no entries if `maxBytes` is nil.
     ///
-    /// - Returns: The bytes of the entries; `nil` if no message was sent.
+    ///
+    /// - Returns: The bytes of the entries, or `nil` if no message was sent.
     private mutating func sendAppend(to place: Int, evenIfEmpty: Bool, maxBytes: Int?) -> Int? {
         guard !progress[place].isPaused else { return nil }
         let previous = progress[place].next - 1
@@ -218,7 +220,7 @@ extension RaftNode {
     }
 
     private mutating func sendSnapshot(to place: Int) -> Bool {
-        // A replica nobody hears from would not get it, and snapshots are large.
+        // Snapshots are large, so none is sent to an unresponsive replica.
         guard progress[place].isRecentlyActive,
             progress[place].snapshotBlockedUntil <= tickCount,
             let snapshot = try? log.reader.snapshot(),
@@ -234,7 +236,8 @@ extension RaftNode {
         for place in progress.replicas.indices {
             let peer = progress[place].id
             if peer == id || except.contains(peer) { continue }
-            // The follower may not have more than match: it must not commit what it has not.
+            // The follower may have nothing beyond `match`, and must not commit entries that it
+            // lacks.
             let commit = min(progress[place].match, log.commit)
             progress[place].sentCommit = max(progress[place].sentCommit, commit)
             let heartbeat = Message.Heartbeat(
@@ -246,22 +249,23 @@ extension RaftNode {
         }
     }
 
-    // MARK: - What the transport reports
+    // MARK: - Reports from the transport
 
-    /// A message to a replica was lost for sure: stop streaming until it answers.
+    /// Reports that a message to `peer` was lost, which pauses streaming until the peer responds.
     public mutating func reportUnreachable(_ peer: ReplicaID) {
         guard role == .leader, let place = progress.place(of: peer) else { return }
         if progress[place].state == .replicate { progress[place].becomeProbe() }
     }
 
-    /// A snapshot was delivered, or was not.
+    /// Reports whether a snapshot was delivered.
     ///
-    /// The next append waits for the replica's answer or a heartbeat; after failures in a row for
-    /// twice as long each time, up to sixteen election timeouts.
+    /// The next append waits for the replica's response or a heartbeat. Each consecutive failure
+    /// doubles the wait, up to sixteen election timeouts.
+    ///
     ///
     /// - Parameters:
-    ///   - peer: The replica it was for.
-    ///   - success: Whether it arrived; that it was installed the replica itself will say.
+    ///   - peer: The replica to which the snapshot was sent.
+    ///   - success: Whether the snapshot arrived. The replica itself acknowledges the installation.
     public mutating func reportSnapshot(_ peer: ReplicaID, success: Bool) {
         guard role == .leader, let place = progress.place(of: peer),
             progress[place].pendingSnapshot != nil
@@ -279,18 +283,18 @@ extension RaftNode {
         progress[place].isFlowPaused = true
     }
 
-    /// Part of a snapshot was delivered: it is not lost yet.
+    /// Reports that part of a snapshot was delivered, which restarts the snapshot's timeout.
     public mutating func reportSnapshotProgress(_ peer: ReplicaID) {
         guard let place = progress.place(of: peer) else { return }
         progress[place].snapshotTick = tickCount
     }
 
-    // MARK: - Handing over leadership (3.10)
+    // MARK: - Leadership transfer (3.10)
 
-    /// Hands leadership to a voter, once that has the whole log.
+    /// Transfers leadership to a voter, once that voter has the whole log.
     ///
-    /// Proposals are refused meanwhile; after an election timeout they are taken again. A follower
-    /// passes the wish on to its leader.
+    /// Proposals are refused during the transfer, for at most an election timeout. A follower
+    /// forwards the request to its leader.
     public mutating func transferLeadership(to target: ReplicaID) throws(RaftProposalError) {
         wake()
         guard role == .leader else {
@@ -318,26 +322,26 @@ extension RaftNode {
         sendTimeoutNow(to: transferee)
     }
 
-    /// Asks again: the request may be lost, and proposals are refused meanwhile.
+    /// Resends `timeoutNow`, because it may have been lost and proposals are refused meanwhile.
     ///
-    /// One that was not belongs to a term that is over for the replica that took it.
+    /// A duplicate is harmless: a replica that received the first one has moved to a later term.
     mutating func repeatTransfer() {
         guard let transferee, let place = progress.place(of: transferee) else { return }
         finishTransfer(to: place)
     }
 
     private mutating func sendTimeoutNow(to target: ReplicaID) {
-        // Its election ignores leases, whenever it may come.
+        // The target's election ignores leases, and may start at any later time.
         reads.forfeitLease()
         send(.timeoutNow, to: target)
     }
 
-    /// Gives up handing over leadership.
+    /// Cancels the leadership transfer in progress.
     public mutating func abortTransfer() { transferee = nil }
 
-    /// Lets a follower vote as if its leader were gone, without a new term.
+    /// Makes a follower forget its leader, so that it can vote at once, without a new term.
     ///
-    /// For a caller that knows the leader is dead; its election timeout runs on unchanged.
+    /// Call this when the leader is known to be down. The follower's election timer is not reset.
     public mutating func forgetLeader() {
         wake()
         guard role == .follower, configuration.readMode != .lease else { return }

@@ -1,12 +1,12 @@
 extension RaftNode {
-    /// Takes a message from another replica.
+    /// Processes a message from another replica.
     ///
-    /// - Parameter message: Whatever came over the network; nothing in it is trusted to be
-    ///   consistent.
-    /// - Throws: `RaftStepError`; the node goes on as if the message had been lost.
+    ///
+    /// - Parameter message: A message from the network, which is validated before use.
+    /// - Throws: `RaftStepError`, after which the node continues as if the message had been lost.
     public mutating func step(_ message: Message) throws(RaftStepError) {
         guard message.to == id else { throw .notAddressedHere(message.to) }
-        // Its own voice it hears in onPersisted, and never before.
+        // A node counts its own vote and entries only in onPersisted, never from a message.
         guard message.from != id else { throw .malformed("from itself") }
         try message.validate()
         if isForcingLeadership { return }
@@ -74,15 +74,15 @@ extension RaftNode {
         return true
     }
 
-    /// Moves to a higher term, where that is what the message is for; false if it is to be ignored.
+    /// Moves to the message's higher term if required, and returns false to ignore the message.
     private mutating func adoptTerm(of message: Message) -> Bool {
         switch message.body {
         case .vote(let request), .preVote(let request):
-            // Disturbed by a replica that was removed or cut off (4.2.3): the leader is alive.
+            // The leader is alive, so ignore a replica that was removed or partitioned (4.2.3).
             if hasLeaderLease && !request.isTransfer { return false }
             if case .vote = message.body { followTerm(of: message) }
         case .preVoteResponse(granted: true, _):
-            // Carries the term it was asked for; nobody is there yet.
+            // The response carries the proposed term, which no replica has entered yet.
             break
         case .append, .heartbeat, .snapshot:
             becomeFollower(term: message.term, leader: message.from)
@@ -92,31 +92,31 @@ extension RaftNode {
         return true
     }
 
-    /// Moves to the term of a candidate, which may not get its vote.
+    /// Moves to a candidate's term without resetting the election timer.
     ///
-    /// Only a vote granted puts off an own campaign: else candidates that cannot win could keep the
-    /// one that can from ever trying.
+    /// Only granting a vote resets the timer. Otherwise, candidates that cannot win could keep the
+    /// replica that can win from ever campaigning.
     private mutating func followTerm(of message: Message) {
         let elapsed = role == .leader ? 0 : electionElapsed
         becomeFollower(term: message.term, leader: nil)
         electionElapsed = elapsed
     }
 
-    /// Tells a sender of an earlier term what it has missed, where that can matter.
+    /// Responds to a message from an earlier term, if its sender needs to learn the current term.
     private mutating func respondToStaleTerm(_ message: Message) {
         switch message.body {
         case .append, .heartbeat:
-            // With check-quorum a replica in a higher term cannot get through by campaigning: the
-            // others ignore it, and it ignores their leader. This answer makes the leader step
-            // down; with pre-vote it frees a replica that came back with a higher term.
-            // One that may not campaign has no other way to be heard.
+            // With check-quorum, a replica in a higher term cannot rejoin by campaigning: the
+            // others ignore it, and it ignores their leader. This response makes the leader step
+            // down. With pre-vote, it frees a replica that came back with a higher term. A replica
+            // that may not campaign has no other way to announce its term.
             guard configuration.checkQuorum || configuration.preVote || !isPromotable else {
                 return
             }
             send(.appendResponse(Message.AppendResponse(index: .zero)), to: message.from)
         case .vote:
-            // The candidate may need this replica's vote and hear of its term from nobody else:
-            // without the answer it would fall behind again with every election here (3.3).
+            // The candidate may need this replica's vote and have no other source for its term.
+            // Without this response, it would fall behind again with every election here (3.3).
             send(.voteResponse(granted: false, commit: commitPoint), to: message.from)
         case .preVote:
             send(.preVoteResponse(granted: false, commit: commitPoint), to: message.from)
@@ -152,7 +152,7 @@ extension Message {
         }
     }
 
-    /// Refuses what no correct replica sends and what arithmetic further on could trip over.
+    /// Rejects messages that no correct replica sends, and values that could overflow later.
     func validate() throws(RaftStepError) {
         guard from.rawValue != 0, term < .limit else {
             throw .malformed("from \(from) in term \(term)")

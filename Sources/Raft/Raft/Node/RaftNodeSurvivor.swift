@@ -1,17 +1,18 @@
-/// Leadership without a majority, on an authority outside the group.
+/// Forced leadership without a majority, authorized from outside the group.
 ///
-/// The survivor counts only its own vote and its own log, and exchanges no message, until ordinary
-/// changes of membership have left it the only member. So its log replays like any other.
+/// The survivor counts only its own vote and log, and exchanges no messages, until ordinary
+/// membership changes have made it the only member. Its log therefore replays like any other.
 extension RaftNode {
     /// Makes this replica the leader and only member, in `term` or a later one.
     ///
-    /// The caller guarantees that no other member takes part again with the log that it has. A
-    /// restart before the last change is committed needs another call.
+    /// The caller guarantees that no other member returns with its current log. If the replica
+    /// restarts before the last change is committed, call this again.
     package mutating func forceLeadership(in term: Term) {
         precondition(membership.contains(id), "replica \(id) is not in \(membership)")
         wake()
         becomeFollower(term: max(self.term, term), leader: nil)
-        // What is left of the choice tells the new leader that it may lack cached entries.
+        // An abstaining replica keeps its choice, which shows the new leader that it may lack
+        // unsynced entries.
         if !isAbstaining { abstainersChoice = .nobody }
         (abstainUntil, abstainUntilTerm) = (nil, nil)
         isForcingLeadership = true

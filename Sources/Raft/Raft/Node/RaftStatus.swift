@@ -1,4 +1,4 @@
-/// What a leader knows of a replica.
+/// A leader's view of one replica's replication progress.
 public struct PeerStatus: Sendable, Equatable {
     public enum State: Sendable, Equatable {
         case probe
@@ -13,22 +13,22 @@ public struct PeerStatus: Sendable, Equatable {
     public var inflightMessages: Int
     public var inflightBytes: Int
     public var isPaused: Bool
-    /// Heard from since the last check of the quorum.
+    /// Whether the leader has received a message from the replica since the last quorum check.
     public var isRecentlyActive: Bool
-    /// Heard from between the last two of these checks.
+    /// Whether the leader received a message from the replica between the last two quorum checks.
     public var wasRecentlyActive: Bool
     public var isLearner: Bool
 
-    /// Heard from in the last one or two election timeouts.
+    /// Whether the replica has responded within the last one or two election timeouts.
     ///
-    /// Right after a check of the quorum, `isRecentlyActive` holds for nobody.
+    /// Prefer this to `isRecentlyActive`, which is false for all peers right after a quorum check.
     public var isResponsive: Bool { isRecentlyActive || wasRecentlyActive }
 
     /// The released name of ``isResponsive``.
     public var isHeard: Bool { isResponsive }
 }
 
-/// A replica at a glance.
+/// A summary of a replica's state.
 public struct RaftStatus: Sendable, Equatable {
     public var id: ReplicaID
     public var role: RaftRole
@@ -39,16 +39,16 @@ public struct RaftStatus: Sendable, Equatable {
     public var applied: LogIndex
     public var firstIndex: LogIndex
     public var lastIndex: LogIndex
-    /// The last entry known to be durable here.
+    /// The index of the last entry known to be durable on this replica.
     public var stableIndex: LogIndex
     public var membership: Membership
     public var transferee: ReplicaID?
     public var isQuiescent: Bool
     public var uncommittedBytes: Int
-    /// Sorted by id; empty unless it leads.
+    /// The progress of each replica, sorted by id; empty unless this replica is the leader.
     public var peers: [PeerStatus]
 
-    /// Learners that lag no more than so many entries: ready to become voters.
+    /// Returns the learners that lag by at most `maxLag` entries and are ready to become voters.
     public func promotableLearners(maxLag: Int) -> [ReplicaID] {
         peers.filter { peer in
             peer.isLearner && peer.isResponsive && peer.state == .replicate

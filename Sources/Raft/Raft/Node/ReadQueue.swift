@@ -1,8 +1,8 @@
-/// Reads that wait for a majority to confirm that their leader still leads (6.4).
+/// Reads that wait for a majority to confirm the leadership (6.4).
 ///
-/// Each batch of reads belongs to a numbered heartbeat round that left after they came. An answer
-/// carries the number of the round it answers, so a late answer to an earlier round, or a repeated
-/// one, never confirms a read that came after.
+/// Each batch of reads belongs to a numbered heartbeat round that was sent after the reads arrived.
+/// A response carries its round's number, so a late or duplicate response to an earlier round never
+/// confirms a later read.
 struct ReadQueue {
     struct Read {
         var round: UInt64
@@ -14,14 +14,14 @@ struct ReadQueue {
 
     /// The last round begun; heartbeats carry it.
     private(set) var currentRound: UInt64 = 0
-    /// Whether the current round's heartbeats are still here, so that further reads may join it.
+    /// Whether the current round's heartbeats are still unsent, so that more reads may join it.
     private(set) var isRoundOpen = false
     private(set) var waiting: [Read] = []
 
     /// Reads that came before the leader committed an entry of its own term.
     private(set) var postponed: [Read] = []
 
-    /// When rounds began, for the lease; oldest first.
+    /// The start tick of each round, oldest first, from which the lease is computed.
     private var begun: [(round: UInt64, tick: UInt64)] = []
     private var leaseUntil: UInt64 = 0
     private var isLeaseForfeited = false
@@ -49,7 +49,7 @@ struct ReadQueue {
         return reads
     }
 
-    /// A majority has answered this round: takes out the reads that waited for it.
+    /// Removes and returns the reads that are confirmed now that a majority acknowledged `round`.
     mutating func confirm(_ round: UInt64, leaseTicks: UInt64) -> [Read] {
         var latest: UInt64?
         while let first = begun.first, first.round <= round {
@@ -66,10 +66,10 @@ struct ReadQueue {
 
     func hasLease(at tick: UInt64) -> Bool { !isLeaseForfeited && tick < leaseUntil }
 
-    /// No lease any more in this term: somebody was told to campaign regardless of it.
+    /// Gives up the lease for the rest of the term, since a transfer's target ignores it.
     mutating func forfeitLease() { isLeaseForfeited = true }
 
-    /// What was promised before now is not relied on.
+    /// Invalidates the current lease and the rounds that could extend it.
     mutating func breakLease() {
         leaseUntil = 0
         begun.removeAll()

@@ -1,4 +1,4 @@
-/// The part a replica plays.
+/// The role of a replica in its group.
 public enum RaftRole: UInt8, Sendable {
     case follower
     case preCandidate
@@ -6,7 +6,7 @@ public enum RaftRole: UInt8, Sendable {
     case leader
 }
 
-/// What is worth knowing and need not be remembered.
+/// The volatile state of a node, which is not persisted.
 public struct SoftState: Sendable, Equatable {
     public var role: RaftRole
     public var leader: ReplicaID?
@@ -17,7 +17,7 @@ public struct SoftState: Sendable, Equatable {
     }
 }
 
-/// The answer to `RaftNode.readIndex`: once this index is applied, the read may be served.
+/// The result of `RaftNode.readIndex`: the read may be served once `index` is applied.
 public struct ReadState: Sendable, Equatable {
     public var index: LogIndex
     public var context: UInt64
@@ -28,59 +28,60 @@ public struct ReadState: Sendable, Equatable {
     }
 }
 
-/// Everything a node wants done, in numbered portions.
+/// A numbered batch of work that the caller must perform for a node.
 ///
-/// The order that makes Raft safe:
+/// Raft's safety depends on this order:
 /// 1. Send `messages`, now or at any later time.
 /// 2. Write `snapshot`, then `entries`, then `hardState`: in this order or in one atomic batch,
-///    and after everything of earlier Readies. If `mustSync`, make it durable.
-/// 3. Once this and every earlier Ready is written (and synced where it must be), send
+///    and after the writes of all earlier Readies. If `mustSync`, make them durable.
+/// 3. Once this and every earlier Ready is written (and synced where required), send
 ///    `persistedMessages`, install `snapshot` in the state machine, and call
 ///    `RaftNode.onPersisted(number)`. A later number covers the earlier ones.
 /// 4. Apply `committedEntries`, in order, and call `RaftNode.onApplied`.
 ///
-/// Further Readies may be taken while writes are in flight. If a write fails, nothing of it may be
-/// acknowledged: the node must not be used any more.
+/// Further Readies may be taken while writes are in flight. If a write fails, acknowledge none of
+/// it and stop using the node.
 public struct Ready: Sendable {
-    /// One higher than that of the Ready before.
+    /// The sequence number, which is one higher than that of the previous Ready.
     public var number: UInt64
 
     /// Role and leader, if they changed.
     public var softState: SoftState?
 
-    /// Term, vote and commit index, if any of them changed.
+    /// The term, vote and commit index, if any of them changed.
     ///
-    /// To be written before any of `persistedMessages` is sent; synced if `mustSync`.
+    /// Write it before sending `persistedMessages`, and sync it if `mustSync` is set.
     public var hardState: HardState?
 
-    /// Entries to write; they replace whatever the log holds from the first of them on.
+    /// Entries to write, which replace any stored entries from the first one's index on.
     public var entries: [RaftEntry] = []
 
-    /// A snapshot that takes the place of the whole log; `entries`, if any, follow it.
+    /// A snapshot that replaces the whole log; `entries`, if any, follow it.
     public var snapshot: Snapshot?
 
-    /// Entries to apply: committed, durable on this replica, each handed out once.
+    /// Entries to apply, which are committed, durable on this replica, and delivered once.
     ///
-    /// (With `appliesWithinReady`: durable once this Ready is written.) Entries of kind
-    /// `configuration` and such without bytes are among them; the core carries out the former
-    /// itself when `onApplied` passes them.
+    /// With `appliesWithinReady`, they are durable only once this Ready is written. They include
+    /// empty entries and entries of kind `configuration`. The node itself applies a configuration
+    /// entry when `onApplied` reaches its index.
     public var committedEntries: [RaftEntry] = []
 
     /// Reads that may be served once their index is applied.
     public var readStates: [ReadState] = []
 
-    /// Messages that depend on nothing in this Ready.
+    /// Messages that may be sent before this Ready is written.
     ///
-    /// A leader's appends are here: it replicates while its own disk still writes (thesis,
-    /// 10.2.1). So are requests for votes: a candidate's own vote counts only once it is durable.
+    /// They include a leader's appends, so that it replicates in parallel with its own disk write
+    /// (thesis, 10.2.1). They also include vote requests, since a candidate's own vote counts only
+    /// once it is durable.
     public var messages: [Message] = []
 
-    /// Messages that promise something: votes and acknowledgements.
+    /// Messages that depend on durable state, such as votes and acknowledgements.
     ///
-    /// To be sent only after this Ready and all before it are durable.
+    /// Send them only after this Ready and all earlier ones are durable.
     public var persistedMessages: [Message] = []
 
-    /// Whether the writes must be synced before they count: always, but for a mere commit index.
+    /// Whether the writes must be synced; false if only the commit index changed.
     public var mustSync = false
 
     public init(number: UInt64) { self.number = number }

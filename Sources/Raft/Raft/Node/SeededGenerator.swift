@@ -1,4 +1,4 @@
-/// The node's own randomness: SplitMix64, from the seed it was given.
+/// A SplitMix64 generator, which makes the node's randomness depend only on its seed.
 struct SeededGenerator: RandomNumberGenerator {
     private var state: UInt64
 

@@ -1,7 +1,7 @@
-/// The appends sent to a follower and not yet acknowledged, oldest first, as a ring.
+/// A ring buffer of the unacknowledged appends to one follower, oldest first.
 ///
-/// Limited by their number and by their bytes; the bytes may go over by one message, so that one
-/// larger than the limit still gets through.
+/// It limits both their number and their bytes. The bytes may exceed the limit by one message, so
+/// that a message larger than the limit is still sent.
 struct InflightWindow {
     private struct Sent {
         var last: LogIndex
@@ -30,7 +30,7 @@ struct InflightWindow {
         self.bytes += bytes
     }
 
-    /// The follower has everything up to an index.
+    /// Frees the appends that the follower has acknowledged through `index`.
     mutating func free(through index: LogIndex) {
         while count > 0, ring[head].last <= index {
             bytes -= ring[head].bytes

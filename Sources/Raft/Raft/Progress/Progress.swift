@@ -1,17 +1,18 @@
-/// What a leader knows of one replica, itself included.
+/// A leader's replication state for one replica, which may be the leader itself.
 ///
-/// | state | the leader | leaves it by |
+///
+/// | state | the leader | next state |
 /// |---|---|---|
-/// | probe | sends one append and waits: where do the logs match? | an accepted one → replicate |
-/// | replicate | streams, next ahead of match by what is in flight | a rejection → probe |
-/// | snapshot | sends nothing | the follower's match reaching the log → replicate; report → probe |
+/// | probe | sends one append and waits, to find where the logs match | accepted → replicate |
+/// | replicate | streams; next leads match by the entries in flight | rejected → probe |
+/// | snapshot | sends nothing | match reaches the leader's log → replicate; report → probe |
 ///
 /// Invariants: match < next; nothing is known about entries above match.
 struct Progress {
     enum State: Equatable {
         case probe
         case replicate
-        /// Waits for a snapshot at this index, or a report that it failed, to arrive.
+        /// The leader waits until the snapshot at this index arrives or is reported as failed.
         case snapshot(LogIndex)
     }
 
@@ -22,29 +23,30 @@ struct Progress {
     private(set) var state: State
     private(set) var inflight: InflightWindow
 
-    /// Nothing is sent until an answer or a heartbeat's answer comes.
+    /// Whether sending is paused until the replica responds to an append or a heartbeat.
     var isFlowPaused = false
 
-    /// A probe has left since the last answer to one: it may have been too large for the follower now.
+    /// Whether a probe awaits its response; if so, the next probe is empty, in case it was too
+    /// large.
     private(set) var isProbeInFlight = false
 
-    /// It has been heard from since the last check of the quorum.
+    /// Whether the replica has sent a message since the last quorum check.
     var isRecentlyActive: Bool
 
-    /// It was heard from between the last two of these checks.
+    /// Whether the replica sent a message between the last two quorum checks.
     private(set) var wasRecentlyActive = false
 
-    /// The highest commit index it has been told, or will have learnt once `next` reaches it.
+    /// The highest commit index sent to the replica, as far as the entries before `next` cover it.
     var sentCommit = LogIndex.zero
 
-    /// The latest heartbeat round it has answered.
+    /// The latest heartbeat round that the replica has acknowledged.
     var acknowledgedRound: UInt64 = 0
 
-    /// Snapshots that failed one after the other, and the tick before which none is tried.
+    /// The number of consecutive snapshot failures, and the tick before which no retry is made.
     var snapshotFailures = 0
     var snapshotBlockedUntil: UInt64 = 0
 
-    /// When the last was heard of the snapshot on its way.
+    /// The tick of the last progress of the snapshot in flight.
     var snapshotTick: UInt64 = 0
 
     init(id: ReplicaID, isLearner: Bool, next: LogIndex, window: InflightWindow) {
@@ -62,7 +64,7 @@ struct Progress {
         return isFlowPaused
     }
 
-    /// Whether the next append carries entries; else it only asks.
+    /// Whether the next append carries entries; an empty one only checks where the logs match.
     var takesEntries: Bool {
         switch state {
         case .probe: !isProbeInFlight
@@ -89,7 +91,7 @@ struct Progress {
         enter(.probe)
     }
 
-    /// The quorum has been checked: it must be heard from anew.
+    /// Starts a new quorum check period, in which the replica must respond again.
     mutating func quorumChecked() {
         wasRecentlyActive = isRecentlyActive
         isRecentlyActive = false
@@ -112,14 +114,14 @@ struct Progress {
         sentCommit = min(sentCommit, next - 1)
     }
 
-    /// The snapshot did not arrive: as if it had never been sent.
+    /// Returns to probing after a failed snapshot, as if the snapshot had never been sent.
     mutating func abortSnapshot() {
         next = match + 1
         enter(.probe)
         sentCommit = min(sentCommit, next - 1)
     }
 
-    /// It has lost entries it once acknowledged: nothing is known about it any more.
+    /// Forgets the replica's progress, because it has lost entries that it had acknowledged.
     mutating func restart(next: LogIndex) {
         match = .zero
         self.next = next
@@ -140,7 +142,7 @@ struct Progress {
         enter(.snapshot(index))
     }
 
-    /// An append of so many entries is on its way.
+    /// Records that an append with this many entries and bytes was sent.
     mutating func sent(entries: Int, bytes: Int) {
         switch state {
         case .replicate:
@@ -159,12 +161,12 @@ struct Progress {
         }
     }
 
-    /// Whether telling it the commit index would let it commit more.
+    /// Returns whether sending the commit index would let the replica commit more entries.
     func canLearnCommit(_ commit: LogIndex) -> Bool {
         commit > sentCommit && sentCommit < next - 1
     }
 
-    /// It has everything up to an index; answers whether that is news.
+    /// Records an acknowledgement through `index`, and returns whether `match` advanced.
     mutating func acknowledge(_ index: LogIndex) -> Bool {
         isProbeInFlight = false
         guard index > match else { return false }
@@ -176,9 +178,9 @@ struct Progress {
 
     mutating func freeInflight(through index: LogIndex) { inflight.free(through: index) }
 
-    /// It refused an append after `rejected`; `hint` is where the logs may match.
+    /// Lowers `next` after the replica rejected the append that followed index `rejected`.
     ///
-    /// Answers false for an old answer that says nothing any more.
+    /// `hint` is the index at which the logs may match. Returns false for a stale rejection.
     mutating func decrease(rejected: LogIndex, hint: LogIndex) -> Bool {
         switch state {
         case .replicate:

@@ -23,7 +23,7 @@ struct ProgressTable {
         membership.committedIndex { match(of: $0) }
     }
 
-    /// Follows a membership: new replicas start unknown at `next`, gone ones are forgotten.
+    /// Adopts a membership: new replicas are probed from `next`, and removed ones are dropped.
     mutating func follow(_ membership: Membership, next: LogIndex, window: InflightWindow) {
         var replicas: [Progress] = []
         for id in membership.members {

@@ -1,10 +1,12 @@
-/// The votes that a candidate has received, the first of each replica.
+/// The votes that a candidate has received; only each replica's first vote counts.
 struct Ballots {
     enum Vote {
         case refused
         case granted
-        /// Of a replica that may lack entries which it acknowledged; it counts only if no voter
-        /// refuses or is silent. The candidate then has the longest log that is left.
+        /// The vote of a replica that may have lost acknowledged entries.
+        ///
+        /// It counts only if every voter grants its vote, in which case the candidate has the
+        /// longest remaining log.
         case conditional
     }
 
@@ -43,12 +45,12 @@ extension Ballots.Vote {
     }
 }
 
-/// Who gets the vote of a replica that abstains.
+/// The candidates for which an abstaining replica votes.
 enum AbstainersChoice: Equatable {
     case nobody
     /// The other of two voters, which has everything that was ever committed.
     case only(ReplicaID)
-    /// Any log that is not shorter, its own included.
+    /// Any candidate whose log is at least as up to date as its own, including itself.
     case longestLog
 
     init(other: ReplicaID?) { self = other.map(Self.only) ?? .nobody }

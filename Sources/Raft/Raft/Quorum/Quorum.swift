@@ -1,4 +1,4 @@
-/// What a count of votes says so far.
+/// The result of counting the votes received so far.
 public enum VoteResult: Sendable, Equatable {
     /// Votes not yet cast can decide it either way.
     case pending
@@ -6,8 +6,9 @@ public enum VoteResult: Sendable, Equatable {
     case lost
 }
 
-/// A majority of a set of voters; the empty set agrees to everything, which makes it the neutral
-/// half of a joint quorum.
+/// A majority of a set of voters.
+///
+/// The empty set agrees to everything, which makes it the neutral half of a joint quorum.
 struct Majority {
     let voters: [ReplicaID]
 
@@ -44,7 +45,7 @@ struct Majority {
         }
     }
 
-    /// What the votes say; nil is a vote not yet cast.
+    /// Counts the votes; nil is a vote that is not yet cast.
     func result(_ vote: (ReplicaID) -> Bool?) -> VoteResult {
         guard !voters.isEmpty else { return .won }
         var granted = 0
@@ -69,7 +70,7 @@ extension Membership {
         return min(index, Majority(voters: outgoingVoters).committedIndex(reached))
     }
 
-    /// Won if both sets agree, lost as soon as one cannot any more.
+    /// Counts the votes: won if both voter sets agree, and lost as soon as one set cannot agree.
     func voteResult(_ vote: (ReplicaID) -> Bool?) -> VoteResult {
         let incoming = Majority(voters: voters).result(vote)
         let outgoing = Majority(voters: outgoingVoters).result(vote)
