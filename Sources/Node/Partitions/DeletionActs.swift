@@ -5,7 +5,7 @@ import NodeCore
 import Security
 import Synchronization
 
-/// Has the metadata leader decide a command.
+/// Submits a command to the metadata leader.
 package protocol MetadataWriter: AnyObject, Sendable {
     func write(
         _ command: MetadataCommand,
@@ -13,7 +13,7 @@ package protocol MetadataWriter: AnyObject, Sendable {
     ) async throws(MetadataError) -> MetadataResult
 }
 
-/// Gets the act under which a node hides records instead of deleting them.
+/// Obtains the act under which a node hides records instead of deleting them.
 package final class DeletionActs: Sendable {
     private struct Connection {
         weak var metadata: (any MetadataWriter)?
@@ -32,9 +32,9 @@ package final class DeletionActs: Sendable {
         connection.withLock { $0.metadata = metadata }
     }
 
-    /// Makes an act or joins one; 0 if the records are not to be kept.
+    /// Creates an act or joins an existing one; returns 0 if the records need not be kept.
     ///
-    /// The metadata leader says whether undo is off: this node's image may be outdated.
+    /// The metadata leader decides whether undo is off, because this node's image may be outdated.
     package func act(
         for topicID: KafkaUUID,
         isMirror: Bool,

@@ -8,7 +8,7 @@ extension DirectoryLayout {
         TopicPartition(directory: name)
     }
 
-    /// What a Raft entry that is no batch does to a partition's checkpoint.
+    /// The change that a Raft entry other than a batch makes to a partition's checkpoint.
     package static func change(madeBy payload: ByteSlice) -> LogChange? {
         switch PartitionCommand(decoding: payload) {
         case .deleteRecords(let before): .deleteRecords(before: Offset(before))

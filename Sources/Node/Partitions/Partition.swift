@@ -8,14 +8,15 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// A partition on this node: its Raft replica, its log, and whoever waits for either.
+/// A partition on this node: its Raft replica, its log, and the requests that wait for either.
 ///
-/// Confined to the loop of its shard. Offsets are handed out here, when a batch is proposed; what
-/// is committed comes back through ``PartitionStateMachine`` in the same order.
+/// Confined to the loop of its shard. Offsets are assigned here, when a batch is proposed.
+/// Committed batches come back through ``PartitionStateMachine`` in the same order.
 package final class Partition: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
 
-    /// Changes when its topic is deleted and kept, or comes back.
+    /// The partition's name, which changes when its topic is deleted and kept, or the deletion is
+    /// undone.
     package private(set) var id: TopicPartition
     /// See ``MetadataImage/Topic/isKept``.
     package private(set) var isKept: Bool { didSet { fetches.changed() } }
@@ -23,7 +24,7 @@ package final class Partition: @unchecked Sendable {
     package let directory: TopicPartition
     package let topicID: KafkaUUID
     package let groupID: UInt64
-    /// One of the broker's own topics.
+    /// Whether the partition belongs to an internal topic.
     package let isInternal: Bool
     package let log: PartitionLog
     package let replica: PartitionReplica
@@ -37,18 +38,20 @@ package final class Partition: @unchecked Sendable {
     }
     private var knownRules = PartitionRules()
 
-    /// The offset the next batch gets; ahead of the log's end by what is not yet committed.
+    /// The offset of the next batch; it is ahead of the log end by the uncommitted records.
     package private(set) var nextOffset: Int64
     /// The term this replica leads in; `nil` while it does not lead.
     package private(set) var leaderEpoch: Int32? { didSet { fetches.changed() } }
-    /// It serves only in later epochs: clients ignore a leader below an epoch they know of the name.
+    /// The replica serves only above this epoch, because clients ignore a leader below an epoch
+    /// that they know for the topic name.
     private var epochFloor: Int32
-    /// What has taken the replica offline.
+    /// The error that took the replica offline.
     package private(set) var fault: (any Error)? { didSet { fetches.changed() } }
     package var hasFailed: Bool { fault != nil }
     package private(set) var isRemoved = false { didSet { fetches.changed() } }
     private let inSync: InSyncTable
-    /// How many voters must have a batch before acks=all is answered; 0 where a majority is enough.
+    /// How many voters must have a batch before acks=all is acknowledged; 0 if a majority is
+    /// enough.
     private var demand = 0
 
     private let purgatory = ProducePurgatory()
@@ -88,16 +91,17 @@ package final class Partition: @unchecked Sendable {
         updateRules()
     }
 
-    /// The broker's own topics are cut by their owners, whatever their policy says.
+    /// False for internal topics, whose owners truncate them whatever the cleanup policy says.
     package var isCompacted: Bool { configuration.compaction != nil && !isInternal }
 
-    /// Also true after the policy has changed back: what was decided is still carried out.
+    /// Also true after compaction is turned off, because committed compactions are still carried
+    /// out.
     package var usesCompaction: Bool { isCompacted || log.sections[.compaction] != nil }
 
     /// Whether this replica uploads when it leads: the topic asks for it and the node has a store.
     package var isUploading: Bool { log.configuration.localRetention != nil }
 
-    /// What the features ask of it, as of the last applied entry.
+    /// The features' rules for this partition, as of the last applied entry.
     var rules: PartitionRules {
         if stateMachine.haveFeaturesChanged { updateRules() }
         return knownRules
@@ -119,7 +123,7 @@ package final class Partition: @unchecked Sendable {
         events.cachingChanged(in: self, to: knownRules.cachesWrites)
     }
 
-    /// Must follow whatever changes the log's producers or aborted transactions.
+    /// Must be called after every change to the log's producers or aborted transactions.
     func chargeMemory() {
         guard !isRemoved, memory.charge(for: log), log.retainsForgottenProducers else { return }
         log.requireCheckpoint()
@@ -128,11 +132,11 @@ package final class Partition: @unchecked Sendable {
 
     // MARK: Producing
 
-    /// Appends a batch and settles `slot` of `wait`: at once, or when the batch is committed or,
-    /// if that suffices, durable here.
+    /// Appends a batch and settles `slot` of `wait`, either at once or when the batch reaches
+    /// `point`.
     ///
-    /// Where this replica votes alone the two are the same moment. Where more replicas must have it
-    /// than commit it, "committed" is when they do.
+    /// With a single voter, durable and committed are the same moment. If `min.insync.replicas`
+    /// exceeds a majority, "committed" means that that many replicas have the batch.
     func append(
         _ batch: RecordBatch,
         firstNewProducerID: Int64 = 0,
@@ -169,7 +173,7 @@ package final class Partition: @unchecked Sendable {
         }
     }
 
-    /// Where a batch is in the log; the index of one that was sent before is not known any more.
+    /// A batch's state in the log; the index of a retried batch is unknown.
     private enum Place: Equatable {
         case proposed(LogIndex)
         case uncommitted
@@ -188,7 +192,8 @@ package final class Partition: @unchecked Sendable {
             isSwept = true
             events.produceWaits(in: self)
         }
-        // A request's timeout is for other replicas. Without a wait for any, only the disk can stall.
+        // The request's timeout is meant for replication; a wait for only the local disk gets extra
+        // time.
         let awaitsOnlyDisk = point == .written || replica.isAlone
         return ProducePurgatory.Produce(
             wait: wait,
@@ -205,8 +210,8 @@ package final class Partition: @unchecked Sendable {
         bumpsEpoch: Bool
     ) throws(AppendError) -> (AppendResult, Place) {
         guard !hasFailed else { throw AppendError(failure) }
-        // Before the sequence is looked at: of several batches of a producer the first would not be
-        // taken, and the others called out of order.
+        // Check this before the sequence. Otherwise a producer's first batch would be refused, and
+        // its later batches reported as out of order.
         guard let epoch = leaderEpoch, replica.takesProposals(in: Term(UInt64(epoch))) else {
             throw AppendError(.notLeaderOrFollower)
         }
@@ -274,23 +279,24 @@ package final class Partition: @unchecked Sendable {
         )
     }
 
-    /// Whether nobody else can have led before this was asked.
+    /// Confirms that no other replica had become leader when this was called.
     package func confirmsLead() async -> Bool {
         if replica.isAlone { return true }
         return (try? await replica.readIndex()) != nil
     }
 
-    /// Answers the requests whose time is up; their batches may still be committed.
+    /// Fails the produces that have timed out; their batches may still be committed.
     func expireProduces(at time: Int64) { purgatory.expire(at: time) }
 
-    /// Whether no produce waits any more; the next that does is told of.
+    /// Returns true if no produce waits; the next waiting produce then registers the partition with
+    /// the shard again.
     func endsSweeping() -> Bool {
         if purgatory.isEmpty { isSwept = false }
         return !isSwept
     }
 
-    /// Tells those who wait that the log cannot be written now; their batches may still be
-    /// committed once it can.
+    /// Fails all waiting produces because the log cannot be written; their batches may still be
+    /// committed later.
     func refuseProduces() { purgatory.failAll(with: .kafkaStorageError) }
 
     // MARK: More replicas than a majority
@@ -300,7 +306,7 @@ package final class Partition: @unchecked Sendable {
         finishDemanding()
     }
 
-    /// Refuses a batch that cannot get to as many replicas as it must.
+    /// Refuses a batch if fewer replicas are in sync than `min.insync.replicas` requires.
     private func checkInSync(_ batch: RecordBatch) throws(AppendError) {
         guard leaderEpoch != nil else { return }
         let count = replica.votersInSync(inSync)
@@ -312,10 +318,12 @@ package final class Partition: @unchecked Sendable {
         )
     }
 
-    /// `nil` for a batch that is in the log already, at an index that is not known any more.
+    /// Waits for the required replicas; `index` is `nil` for a retried batch, whose index is
+    /// unknown.
     private func awaitDemand(_ produce: ProducePurgatory.Produce, through index: LogIndex?) {
         purgatory.awaitReplicas(produce, at: index ?? replica.info.lastIndex)
-        // They may all have it, and then nothing more happens.
+        // The replicas may already have the batch, and then no later event would complete the
+        // produce.
         if index == nil { finishDemanding() }
     }
 
@@ -327,8 +335,9 @@ package final class Partition: @unchecked Sendable {
         )
     }
 
-    /// Answers those who wait for replicas that have fallen out meanwhile; their batches are in the
-    /// log, and an idempotent producer may send them again.
+    /// Fails the waiting produces if too few replicas remain in sync.
+    ///
+    /// Their batches are in the log, and an idempotent producer may resend them.
     func refuseUnmet() {
         guard purgatory.awaitsReplicas, replica.votersInSync(inSync) < demand else { return }
         purgatory.failAwaitingReplicas(with: .notEnoughReplicasAfterAppend)
@@ -344,7 +353,7 @@ package final class Partition: @unchecked Sendable {
     package func serve(in term: Term) {
         let (epoch, floor) = (Int32(truncatingIfNeeded: term.rawValue), LeaderEpoch(epochFloor))
         guard epoch > epochFloor else { return campaignAboveFloor() }
-        // Only a topic that has come back has epochs at or below its floor.
+        // Only a topic whose deletion was undone has epochs at or below its floor.
         if let first = log.epochs.entries.first, first.epoch <= floor {
             let later = log.epochs.entries.first { $0.epoch > floor }?.startOffset
             log.producers.resumedAt = max(log.producers.resumedAt, later ?? log.logEndOffset)
@@ -356,9 +365,10 @@ package final class Partition: @unchecked Sendable {
         events.shard.loop.execute { [self] in replica.campaign(above: Term(UInt64(epochFloor))) }
     }
 
-    /// The replica runs on, and what it has proposed may still be committed.
+    /// Renames the partition; the replica keeps running, and its proposals may still be committed.
     func rename(to new: TopicPartition) {
-        // A standalone node's epoch may be above the floor already, and then no election marks this.
+        // A standalone node's epoch may already be above the floor, and then no election sets
+        // `resumedAt`.
         if isKept { log.producers.resumedAt = log.logEndOffset }
         (id, isKept) = (new, new.isKept)
     }
@@ -384,15 +394,15 @@ package final class Partition: @unchecked Sendable {
         log.producers.dropStaged()
         nextOffset = log.logEndOffset.rawValue
         if epoch == nil {
-            // An idempotent producer may send them again: whoever leads next knows which of them
-            // are in the log before it takes any.
+            // An idempotent producer may resend these batches: the next leader knows which of them
+            // are in the log before it accepts any.
             if !purgatory.isEmpty { CoverageMark.leadershipLostWhileProducing.hit() }
             purgatory.failAll(with: hasFailed ? failure : .notLeaderOrFollower)
         }
         announceLeadership()
     }
 
-    /// The replicated state comes first: it is ready before requests are directed here.
+    /// Notifies the replicated state first, so that it is ready before requests are routed here.
     private func announceLeadership() {
         let epoch = leaderEpoch
         stateMachine.replicatedLog?.leadershipChanged(to: epoch)
@@ -401,7 +411,7 @@ package final class Partition: @unchecked Sendable {
 
     // MARK: Fetching
 
-    /// Checks what a client believes of the leader (KIP-320).
+    /// Checks that this replica leads, and that the client's leader epoch matches (KIP-320).
     package func checkLeadership(clientEpoch: Int32) -> ErrorCode? {
         if hasFailed { return failure }
         guard let leaderEpoch else { return .notLeaderOrFollower }
@@ -409,10 +419,10 @@ package final class Partition: @unchecked Sendable {
         return clientEpoch < leaderEpoch ? .fencedLeaderEpoch : .unknownLeaderEpoch
     }
 
-    /// Who else leads, as far as this replica knows; asked when a client came to the wrong node.
+    /// The leader to report to a client that asked the wrong node, as far as this replica knows.
     ///
-    /// Never this node, which is not ready yet or is handing over: clients that are sent back to it
-    /// come at once, again and again.
+    /// It is never this node, which is not ready yet or is handing over: clients that are sent back
+    /// here would retry in a tight loop.
     package var knownLeader: KnownLeader? {
         guard !hasFailed else { return nil }
         let info = replica.info
@@ -428,9 +438,10 @@ package final class Partition: @unchecked Sendable {
         set { stateMachine.sharesTrimmedLog = newValue }
     }
 
-    /// Checks whether a consumer may read here: below the high watermark of any replica (KIP-392).
+    /// Checks whether a consumer may read here; any replica can serve below its high watermark
+    /// (KIP-392).
     ///
-    /// `mayFollow`: the client knows that it may read from a follower.
+    /// `mayFollow` says whether the client supports fetching from a follower.
     func checkReadable(clientEpoch: Int32, offset: Int64, mayFollow: Bool) -> ErrorCode? {
         if offset < log.logStartOffset.rawValue, let refusal = startRefusal { return refusal }
         guard leaderEpoch == nil, mayFollow, !hasFailed, !isRemoved else {
@@ -444,17 +455,19 @@ package final class Partition: @unchecked Sendable {
         return offset > log.logEndOffset.rawValue ? .offsetNotAvailable : nil
     }
 
-    /// What is said of an offset below the log's start: that of a follower may be later than the
-    /// leader's, which is to say whether the consumer has lost its place.
+    /// The error for an offset below the log start.
+    ///
+    /// A follower's log may start later than the leader's, so only the leader makes a consumer
+    /// reset its position.
     var outOfRange: ErrorCode { leaderEpoch == nil ? .notLeaderOrFollower : .offsetOutOfRange }
 
-    /// What is said of a replica that has failed: others go on without it, and clients are to look for
+    /// The error of a failed replica; if there are other replicas, it sends clients to look for
     /// them.
     private var failure: ErrorCode { replica.isAlone ? .kafkaStorageError : .notLeaderOrFollower }
 
     // MARK: Damage
 
-    /// Takes damage that any read of the segments has found.
+    /// Records damage that a read of the segments has found.
     package func report(_ damage: SegmentDamage) {
         guard !isRemoved, log.recordDamage(damage) else { return }
         announceDamage()
@@ -465,7 +478,7 @@ package final class Partition: @unchecked Sendable {
         events.damageFound(in: self)
     }
 
-    /// Has the segment's indexes rebuilt if the read that just ended found them damaged.
+    /// Requests a rebuild of the segment's indexes if the last read found them damaged.
     package func checkIndexes(of segment: Segment) {
         guard segment.files.isIndexDamaged, log.damage(of: segment).isEmpty, !isRemoved else {
             return
@@ -473,9 +486,9 @@ package final class Partition: @unchecked Sendable {
         events.damageFound(in: self)
     }
 
-    // MARK: Ending
+    // MARK: Removal
 
-    /// Ends the partition, which is deleted, on this node; everybody waiting learns that it is gone.
+    /// Stops the replica of a deleted partition, and fails all waiting requests.
     func remove() {
         guard !isRemoved else { return }
         isRemoved = true
@@ -484,9 +497,10 @@ package final class Partition: @unchecked Sendable {
         ended(.unknownTopicOrPartition)
     }
 
-    /// The replica leaves this node, and the group goes on without it.
+    /// Removes the replica from this node, while the group continues without it.
     ///
-    /// - Parameter durable: Called with `true` once its vote is kept; its files may then go.
+    /// - Parameter durable: Called with `true` once its vote is durable; its files may then be
+    ///   deleted.
     func retire(_ durable: @escaping @Sendable (Bool) -> Void) {
         guard !isRemoved else { return durable(true) }
         isRemoved = true

@@ -5,9 +5,10 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// Passes the events of a shard's partitions to the leader table, the flusher, the observers and the logger.
+/// Passes the events of a shard's partitions to the leader table, the flusher, the observers and
+/// the logger.
 ///
-/// Confined to the shard's loop. Not the shard itself, so that a commit enters no actor.
+/// Confined to the shard's loop. It is separate from the shard, so that a commit enters no actor.
 struct PartitionEvents {
     unowned let shard: PartitionShard
     unowned let flusher: SegmentFlusher
@@ -52,7 +53,7 @@ struct PartitionEvents {
 
     func releaseWanted(_ partition: Partition) { flusher.releaseWanted(partition) }
 
-    /// A produce waits in a partition that is not on the shard's list for timeouts.
+    /// Adds a partition in which a produce has begun to wait to the shard's list for timeouts.
     func produceWaits(in partition: Partition) {
         shard.onLoop { $0.produceWaits(in: partition) }
     }
@@ -69,7 +70,7 @@ struct PartitionEvents {
 
     func failed(_ partition: Partition, with error: any Error) {
         leaders.abandon(partition.groupID)
-        // The node is stopping, and this came too late to be written.
+        // The node is stopping, and the write came after the WAL was closed.
         if error as? WALError == .closed { return }
         if case .logConflict = error as? RaftError {
             let reason =

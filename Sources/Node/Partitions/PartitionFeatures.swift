@@ -5,16 +5,16 @@ import ObjectStorage
 import Platform
 import Raft
 
-/// What higher layers have attached to one shard, before its first partition starts.
+/// The features that higher layers attach to one shard, before its first partition starts.
 ///
 /// The shard keeps its features alive, so they must refer to it weakly.
 package final class PartitionFeatures {
     /// In the order in which they are notified.
     private(set) var observers: [any PartitionObserver] = []
     private(set) var commitObservers: [any CommitObserver] = []
-    /// A replica stops at an entry that none of them takes.
+    /// The registered kinds of state; a replica stops at an entry that none of them accepts.
     package var states: [any PartitionState.Type] = []
-    /// At most one may have work after an election.
+    /// At most one gate may have work after an election.
     package var leadershipGates: [any LeadershipGate] = []
     package var readGate: (any CompactedReadGate)?
     package var recordHold: (any RecordHold)?
@@ -30,31 +30,31 @@ package final class PartitionFeatures {
     }
 }
 
-/// Has work to commit between a replica's election and its first request.
+/// A feature that commits entries between a replica's election and its first request.
 package protocol LeadershipGate: AnyObject, Sendable {
     /// If true, the gate calls ``Partition/serve(in:)`` later.
     func defersServing(_ partition: Partition, in term: Term, on loop: EventLoop) -> Bool
 }
 
-/// Is asked before each read of a log that is or was compacted.
+/// Decides before each read whether a log that is or was compacted may be served.
 package protocol CompactedReadGate: AnyObject, Sendable {
     func mayServe(_ partition: Partition, from offset: Offset) async -> Bool
 }
 
 /// Asks a transaction's coordinator whether partitions belong to it.
 package protocol TransactionVerifying: AnyObject, Sendable {
-    /// One code per partition.
+    /// Returns one error code per partition.
     func verify(_ request: VerificationRequest, on loop: EventLoop) async -> [ErrorCode]
 }
 
-/// What produces and fetches need of tiered storage; called on the shard's loop.
+/// The part of tiered storage that produces and fetches use; called on the shard's loop.
 package protocol RemoteStorage: AnyObject, Sendable {
     var bucket: Bucket { get }
     var reader: RemoteReader { get }
-    /// Why partitions that upload take no records now.
+    /// The error with which uploading partitions refuse records; `nil` while they accept them.
     var appendRefusal: AppendError? { get }
 
-    /// Makes `log` the configuration of a log that uploads.
+    /// Changes `log` into the configuration of a log that uploads.
     func configure(_ log: inout LogConfiguration, for tiering: TopicTiering)
     func objectMayBeLost(_ object: ObjectName)
 }

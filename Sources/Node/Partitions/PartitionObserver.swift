@@ -5,16 +5,17 @@ import NodeCore
 ///
 /// Every method is called on that loop, in the turn of the event, and must not block.
 package protocol PartitionObserver: AnyObject, Sendable {
-    /// `isReopened`: the replica was on this node before its restart.
+    /// The replica has started; `isReopened` is true if it was on this node before a restart.
     func started(_ partition: Partition, isReopened: Bool)
-    /// This replica serves as the leader in `epoch`, or with `nil` no longer does.
+    /// The replica serves as leader in `epoch`, or has stopped leading if `epoch` is `nil`.
     func leadershipChanged(of partition: Partition, to epoch: Int32?)
     /// The replica has learned which node leads.
     func leaderChanged(of partition: Partition, to leader: KnownLeader)
     func configurationChanged(of partition: Partition)
-    /// Its topic is deleted and kept, or has come back; ``configurationChanged(of:)`` follows.
+    /// The topic was deleted and kept, or its deletion was undone; ``configurationChanged(of:)``
+    /// follows.
     func renamed(_ partition: Partition, from old: TopicPartition)
-    /// Local retention is about to be applied; by age only if `expires`.
+    /// Local retention is about to be applied; it deletes by age only if `expires` is true.
     func retentionDue(for partition: Partition, now: Int64, expires: Bool)
     /// `log.hidden` may have changed.
     func hidingChanged(in partition: Partition)
@@ -28,7 +29,8 @@ package protocol PartitionObserver: AnyObject, Sendable {
     func stop()
 }
 
-/// An observer that also follows commits; a protocol of its own, as those are on the produce path.
+/// An observer that also follows commits; a separate protocol, because commits are on the produce
+/// path.
 package protocol CommitObserver: PartitionObserver {
     /// Entries were applied.
     func committed(_ partition: Partition)

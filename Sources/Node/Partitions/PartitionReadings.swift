@@ -4,11 +4,11 @@ import LogStorage
 import Raft
 import RaftRuntime
 
-/// What a shard knows of one of its partitions.
+/// A snapshot of one partition's state on its shard.
 package struct PartitionReading: Sendable {
     /// The epoch this node leads in; `nil` while it does not lead, or cannot.
     package let leaderEpoch: Int32?
-    /// Whom this replica takes for the leader, and of which epoch; none once it has failed.
+    /// The leader that this replica knows of, in `epoch`; `nil` once the replica has failed.
     package let leader: Int32?
     package let epoch: Int32
     package let logStartOffset: Int64
@@ -22,11 +22,11 @@ package struct PartitionReading: Sendable {
     package let statistics: ReplicaStatistics
     /// Whether its Raft group is not quiesced.
     package let isActive: Bool
-    /// The end of its Raft log, and how much of it the slowest voter is known to have; of a leader.
+    /// On a leader: the last index of its Raft log, and the match index of the slowest voter.
     package let replication: (end: UInt64, slowest: UInt64)?
 }
 
-/// Those of one loop.
+/// The readings of one loop's partitions.
 package typealias PartitionReadings = [TopicPartition: PartitionReading]
 
 extension PartitionShard {
@@ -38,7 +38,7 @@ extension PartitionShard {
 }
 
 extension PartitionReading {
-    /// On the partition's loop.
+    /// Call it on the partition's loop.
     init(_ partition: Partition) {
         let replica = partition.replica
         let info = replica.info
@@ -67,7 +67,7 @@ extension PartitionReading {
 }
 
 extension PartitionReplica {
-    /// How much of the leader's log the voter that has least is known to have.
+    /// The lowest match index among the other voters.
     fileprivate func slowestVoterMatch(_ info: Info) -> LogIndex {
         guard info.membership.members.count > 1 else { return info.lastIndex }
         let others = status.peers.filter { !$0.isLearner && $0.id != manager.replicaID }

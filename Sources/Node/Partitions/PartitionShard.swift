@@ -11,21 +11,21 @@ import WriteAheadLog
 
 /// The partitions of one event loop; higher layers attach to it through ``features``.
 ///
-/// Handlers on the same loop call it without a hop; those on another loop hop once a request.
+/// Handlers on the same loop call it without a hop; those on another loop hop once per request.
 package actor PartitionShard: LoopActor {
     package nonisolated let loop: EventLoop
 
     package nonisolated let environment: ShardEnvironment
-    /// The Raft groups of this loop; for what belongs to the node, such as its dispatcher.
+    /// The Raft groups of this loop, exposed for node-wide components such as the dispatcher.
     ///
-    /// Everything but handing it over happens on the shard's loop.
+    /// The reference may be passed between loops, but must be used on the shard's loop.
     package nonisolated let manager: RaftReplicaManager
-    /// Which voters are in sync where this loop leads.
+    /// The in-sync voters of the groups that this loop leads.
     package nonisolated let inSync = InSyncTable()
     private let cache: TailCache
-    /// By Raft group, with those of kept topics.
+    /// The partitions by Raft group, including those of kept topics.
     package private(set) var partitions: [UInt64: Partition] = [:]
-    /// While a name passes from one topic to another, it stands for the one that took it last.
+    /// While a name passes from one topic to another, it maps to the topic that took it last.
     private var partitionsByName: [TopicPartition: Partition] = [:]
     package nonisolated let scheduler: StorageScheduler
     package private(set) var flusher: SegmentFlusher
@@ -102,10 +102,10 @@ package actor PartitionShard: LoopActor {
     // MARK: The coarse clock
 
     private static let sweepInterval = Int64.milliseconds(100)
-    /// While no produce waits and the disk has room.
+    /// The sweep interval while no produce waits and the disk has free space.
     private static let restingInterval = Int64.seconds(1)
 
-    /// Produce timeouts, retention, what a full disk asks for.
+    /// Starts the periodic sweep for produce timeouts, retention and the handling of a full disk.
     package func startSweeping() {
         retentionDue = loop.clock.monotonicNanoseconds + environment.retentionNanoseconds
         planSweep(after: Self.sweepInterval)
@@ -179,7 +179,7 @@ package actor PartitionShard: LoopActor {
         }
     }
 
-    /// Checks one partition ahead of its time, because the ``RecordHold`` keeps less of it.
+    /// Applies retention to one partition early, because the ``RecordHold`` has released records.
     package func applyRetention(to partition: Partition) {
         guard !partition.isRemoved else { return }
         retention.run(
@@ -202,7 +202,7 @@ package actor PartitionShard: LoopActor {
         retention.runLocal(on: tiered.sorted { $0.groupID < $1.groupID }, flusher: flusher)
     }
 
-    /// Whether the log and segments find room.
+    /// Whether the WAL and the segments have free space.
     package var status: NodeStatus { diskMonitor.status }
 
     func produceWaits(in partition: Partition) {
@@ -210,7 +210,7 @@ package actor PartitionShard: LoopActor {
         if swept.count == 1 { planSweep(after: Self.sweepInterval) }
     }
 
-    /// Those that have produces to answer, always in the same order.
+    /// The partitions with waiting produces, in a deterministic order.
     func partitionsWithProduces() -> [Partition] {
         swept.removeAll { $0.endsSweeping() }
         return swept.sorted { $0.groupID < $1.groupID }
@@ -234,7 +234,7 @@ package actor PartitionShard: LoopActor {
         return try outcome.get()
     }
 
-    // MARK: Partitions come and go
+    // MARK: Starting and removing partitions
 
     /// Opens a partition's log and starts its replica; returns once the replica is started.
     package func start(_ start: PartitionStart) async throws -> Partition {
@@ -263,8 +263,8 @@ package actor PartitionShard: LoopActor {
                 shard: self
             )
         )
-        // From here to `attach` nothing may be waited for: a replica that is started applies what
-        // comes, and those that follow its log must not miss any of it.
+        // Nothing may suspend between here and `attach`: a started replica applies entries, and the
+        // followers of its log must not miss any.
         stateMachine.log.remoteStore = features.remoteStorage?.bucket.ownership
         try stateMachine.begin()
         let replica = try manager.start(
@@ -314,7 +314,7 @@ package actor PartitionShard: LoopActor {
         return partition
     }
 
-    /// A new group's first leader is the one that is preferred.
+    /// Whether this is the preferred replica of a new group, which campaigns first.
     private func isFirstInitialVoter(_ start: PartitionStart) -> Bool {
         guard start.recovered == nil, case .initialVoter(let voters) = start.beginning else {
             return false
@@ -329,7 +329,7 @@ package actor PartitionShard: LoopActor {
         await directories.remove(partition.directory)
     }
 
-    /// Keeps all that a partition has committed in the quarantine; false if that failed.
+    /// Preserves a partition's committed records in the quarantine; false if that failed.
     @discardableResult
     package func quarantine(
         _ groupID: UInt64,
@@ -340,11 +340,11 @@ package actor PartitionShard: LoopActor {
         return await directories.quarantine(directory, .contradicted(reason)) == nil
     }
 
-    /// Stops a partition for good, and leaves its files.
+    /// Stops a partition permanently, and leaves its files.
     package func abandon(_ groupID: UInt64) { takeOut(groupID)?.remove() }
 
-    /// Stops a replica that is no member of its group any more and removes its files; its vote is
-    /// kept, should it come back.
+    /// Stops a replica that has left its group, and removes its files; its vote is kept in case it
+    /// is added again.
     package func retire(_ groupID: UInt64) async {
         guard let directory = partitions[groupID]?.directory else { return }
         if let stale = partitions[groupID], directories.isStale(directory) {
@@ -379,16 +379,16 @@ package actor PartitionShard: LoopActor {
         return partition
     }
 
-    /// Whether its replica can be of use only once it has begun anew.
+    /// Whether the replica abstains permanently, and so is useful only after it is recreated.
     package func mustBeginAnew(_ groupID: UInt64) -> Bool {
         partitions[groupID]?.replica.storage.abstention?.isForGood ?? false
     }
 
-    /// Keeps what the WAL has of a replica that left this node before, for as long as its group
-    /// is not deleted; see ``WALRaftStorage/isRemoved``.
+    /// Keeps the WAL state of a replica that has left this node, until its group is deleted; see
+    /// ``WALRaftStorage/isRemoved``.
     package func keepTombstone(_ storage: RecoveredGroup) { manager.keepRemoved(storage) }
 
-    /// The group is deleted for good.
+    /// Drops the tombstone of a group that is permanently deleted.
     package func dropTombstone(of groupID: UInt64) { manager.forgetRemoved(groupID) }
 
     /// Gives a running replica the name, the epoch floor and the configuration that its topic has now.
@@ -426,8 +426,8 @@ package actor PartitionShard: LoopActor {
     /// The partition of a Raft group; no name is hashed.
     package func partition(ofGroup id: UInt64) -> Partition? { partitions[id] }
 
-    /// The partition if it is of that group: under its name there may still be one of a topic that was
-    /// deleted.
+    /// The partition if it belongs to `groupID`; a deleted topic's partition may still have the
+    /// same name.
     package func partition(_ id: TopicPartition, of groupID: UInt64) -> Partition? {
         guard let partition = partitions[groupID], partition.id == id else { return nil }
         return partition
@@ -439,7 +439,7 @@ package actor PartitionShard: LoopActor {
         partitionsByName.mapValues(read)
     }
 
-    /// Ends background work, and flushes what the time allows.
+    /// Stops background work, and flushes as much as the time allows.
     package func stop(within nanoseconds: Int64) async {
         for observer in features.observers { observer.stop() }
         directWriter.stop()
@@ -448,8 +448,9 @@ package actor PartitionShard: LoopActor {
         await manager.stopCaching()
     }
 
-    /// Writes everything into segments, so that the next start has nothing to replay; or what is
-    /// most of it, if the time is over before.
+    /// Flushes all partitions to segments, so that the next start has nothing to replay.
+    ///
+    /// The partitions with the most unflushed bytes go first, in case the time runs out.
     func flushAll(within nanoseconds: Int64 = .max) async {
         let mostFirst = partitions.values.sorted {
             ($1.log.unflushedBytes, $0.groupID) < ($0.log.unflushedBytes, $1.groupID)
@@ -457,7 +458,7 @@ package actor PartitionShard: LoopActor {
         for partition in mostFirst { partition.log.completeIndexes() }
         await flusher.flushAndWait(mostFirst, within: nanoseconds)
         await withUnsafeContinuation { continuation in
-            // Begun and queued in one step, so that no later flush gets ahead of them.
+            // The trims are begun and queued in one step, so that no later flush overtakes them.
             let releases = mostFirst.flatMap { $0.log.releaseSpares(all: true) }
             let trims = releases + mostFirst.compactMap { $0.log.beginTrim() }
             environment.segmentWriter.execute {

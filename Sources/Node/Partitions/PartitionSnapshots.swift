@@ -6,12 +6,12 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// What it takes to send and receive a partition's log as a snapshot.
+/// The resources for sending and receiving a partition's log as a snapshot.
 struct SnapshotPlace: Sendable {
     let loop: EventLoop
-    /// Segments that are sent are read here.
+    /// The worker that reads the segments to send.
     let reader: Worker
-    /// Everything that changes the partition's directory happens here, in its order.
+    /// The worker that makes all changes to the partition's directory, in order.
     let writer: Worker
     let directory: ClaimedDirectory
     let log: Logger
@@ -27,7 +27,7 @@ extension PartitionStateMachine: LogStateMachine {
     }
 }
 
-/// A partition's segments on their way to a follower.
+/// Sends a partition's segments to a follower.
 final class PartitionSnapshotSource: SnapshotSource {
     let index: LogIndex
     let term: Term
@@ -43,7 +43,7 @@ final class PartitionSnapshotSource: SnapshotSource {
 
     deinit {
         place.writer.execute { [snapshot] in
-            // What could not be removed goes when the partition is opened.
+            // Files that cannot be removed here are removed when the partition is next opened.
             try? snapshot.release()
         }
     }
@@ -70,9 +70,10 @@ final class PartitionSnapshotSource: SnapshotSource {
     }
 }
 
-/// A log that arrives to take the place of the partition's own.
+/// Receives a log that replaces the partition's own.
 final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
-    // Unchecked: confined to the partition's loop; the intake to the writer.
+    // Unchecked: confined to the partition's loop, except `intake`, which is confined to the
+    // writer.
     private let stateMachine: PartitionStateMachine
     private let intake: LogSnapshotIntake
     private let place: SnapshotPlace
@@ -113,7 +114,8 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
                 switch result {
                 case .success(let next): received = next
                 case .failure(let error):
-                    // It may be that what was kept does not fit.
+                    // The kept prefix may not match the snapshot, so request the next snapshot
+                    // whole.
                     if error is LogDamage { stateMachine.wantsWholeSnapshots = true }
                 }
                 completion(result.map { _ in })
@@ -122,12 +124,12 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     }
 
     func install(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
-        // A flush under way ends before; none begins until the log is the new one.
+        // A running flush ends before the install, and none begins until the log is replaced.
         stateMachine.log.beginReplacing()
         let loader = stateMachine.replicatedLog?.makeLoader()
         place.writer.execute { [self] in
             let result = Result {
-                // Before, for afterwards there is no way back.
+                // Load first, because the install cannot be undone.
                 do {
                     try loader?.load(intake.replay())
                 } catch let damage as SegmentDamage where damage.isReadError {
@@ -165,16 +167,17 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
 
     func discard() {
         place.writer.execute { [intake] in
-            // It goes when the partition is opened, or when another snapshot arrives.
+            // On failure, the files are removed when the partition is next opened or another
+            // snapshot arrives.
             try? intake.discard()
         }
     }
 }
 
-/// The members of a group as a checkpoint keeps them.
+/// Encodes a group's membership for a checkpoint.
 ///
 /// Layout: voters, outgoing voters, learners, learners next, each a u16 count and u64 ids; then u8:
-/// leaves the joint configuration by itself.
+/// whether the group leaves the joint configuration automatically.
 enum MembershipCoding {
     static func encoded(_ membership: Membership) -> ByteSlice {
         var writer = ByteWriter(capacity: 64)

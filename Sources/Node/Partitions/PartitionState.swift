@@ -7,21 +7,24 @@ import NodeCore
 package protocol PartitionState: FeatureSection {
     /// Its row in the inventory.
     static var kind: StateKind { get }
-    /// What ``PartitionRules/stateBytes`` are charged to; `nil` for state of a small, fixed size.
+    /// The share that ``PartitionRules/stateBytes`` are charged to; `nil` for state of a small,
+    /// fixed size.
     static func memory(in memory: StateMemory) -> MemoryShare?
 
-    /// Says what the partition must do now; called after the state or the configuration changed.
+    /// Returns this state's rules for the partition; called after the state or the configuration
+    /// changed.
     func rules(under configuration: EffectiveTopicConfiguration) -> PartitionRules
 }
 
-/// What a feature asks of a partition; kept, so that an append or a commit calls no feature.
+/// The rules that a feature imposes on a partition; cached, so that an append or a commit calls no
+/// feature.
 package struct PartitionRules {
     /// Why clients may neither append nor delete records.
     package var appendRefusal: AppendError?
     /// If false, only the producers with an open transaction are remembered.
     package var checksSequences = true
-    /// For a log that began in another cluster: where an epoch of that cluster ended, if before
-    /// the log's end.
+    /// For a log that began in another cluster: returns the end offset of that cluster's epoch, if
+    /// it is before the log end.
     package var endOfForeignEpoch: ((Int32) -> Int64?)?
     /// Whether this replica may acknowledge batches from memory.
     package var cachesWrites = false
@@ -30,7 +33,7 @@ package struct PartitionRules {
 
     package init() {}
 
-    /// The feature that was registered first decides where both do.
+    /// Merges another feature's rules; in a conflict, the feature that was registered first wins.
     mutating func add(_ other: PartitionRules) {
         appendRefusal = appendRefusal ?? other.appendRefusal
         stateBytes += other.stateBytes

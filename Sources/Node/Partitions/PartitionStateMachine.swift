@@ -14,21 +14,23 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     // Unchecked: confined to the loop of its partition.
     let log: PartitionLog
     private(set) var lastApplied: LogIndex
-    /// An entry whose batch does not continue the log; nothing is applied from there on.
+    /// The entry whose batch does not continue the log; nothing is applied from there on.
     ///
-    /// Raft cannot see such a fork if a node that went back in time has voted twice in one term.
+    /// Raft cannot detect such a fork if a node that was rolled back has voted twice in one term.
     private(set) var fork: LogIndex?
-    /// Why the replicated state refused a batch, or a feature its section; nothing is applied then.
+    /// Why the replicated state refused a batch, or a feature refused its section; nothing is
+    /// applied afterwards.
     private(set) var replayError: (any Error)?
     let states: [any PartitionState.Type]
     /// Set by a feature's command, a restore or a snapshot, until the partition has asked for rules.
     var haveFeaturesChanged = false
-    /// Set by a ``HidingCommand`` or a snapshot, until the observers know.
+    /// Set by a ``HidingCommand`` or a snapshot, until the observers are notified.
     var hasHidingChanged = false
-    /// For an internal topic.
+    /// Set only for an internal topic.
     weak var replicatedLog: ReplicatedLog?
 
-    /// What was kept of the log for a snapshot did not fit: the next comes whole.
+    /// Set when the kept log prefix did not match a snapshot, so that the next snapshot is
+    /// transferred whole.
     var wantsWholeSnapshots = false
     /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
     var sharesTrimmedLog = false
@@ -43,14 +45,14 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         lastApplied = .zero
     }
 
-    /// The log is where the replica starts.
+    /// Starts the state machine at the log's applied index, and opens the features' state.
     func begin() throws(MalformedBytes) {
         lastApplied = LogIndex(log.appliedRaftIndex)
         try log.features.open(states)
         log.features.truncate(at: log.logEndOffset.rawValue)
     }
 
-    /// A snapshot or a restore has brought other sections.
+    /// Reloads the features' state after a snapshot or a restore has replaced their sections.
     private func reopenFeatures() {
         haveFeaturesChanged = true
         do { try log.features.open(states) } catch { replayError = error }
@@ -120,7 +122,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         preconditionFailure("a partition is restored from segments")
     }
 
-    /// What the segments hold; the Raft log has what came after.
+    /// Opens a snapshot of the segments; the Raft log has the later entries.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
         guard log.trimmed == nil || sharesTrimmedLog else { throw SnapshotWithheld() }
         let format = place.shard?.environment.logFormat() ?? .initial

@@ -1,7 +1,7 @@
 import Platform
 import Synchronization
 
-/// What clients have produced and fetched, in batches as they are stored.
+/// The records and bytes that clients have produced and fetched, counted in stored batches.
 package struct Traffic: Sendable, Equatable {
     package var recordsIn: Int64 = 0
     package var bytesIn: Int64 = 0
@@ -52,12 +52,12 @@ package final class PartitionTraffic: @unchecked Sendable {
     // Unchecked: the plain counters are confined to the partition's loop.
     private var recordsIn: Int64 = 0
     private var bytesIn: Int64 = 0
-    /// Also gets the produced records; set before the replica serves.
+    /// The node-wide counter of produced records; set before the replica serves.
     var nodeRecords: Counter?
     private let recordsOut = Atomic<Int64>(0)
     private let bytesOut = Atomic<Int64>(0)
 
-    /// On the partition's loop.
+    /// The current totals; read them on the partition's loop.
     package var current: Traffic {
         Traffic(
             recordsIn: recordsIn,
@@ -67,7 +67,7 @@ package final class PartitionTraffic: @unchecked Sendable {
         )
     }
 
-    /// On the partition's loop.
+    /// Counts a produced batch; call it on the partition's loop.
     package func produced(records: Int32, bytes: Int) {
         nodeRecords?.increment(by: max(0, Int(records)))
         recordsIn &+= Int64(records)

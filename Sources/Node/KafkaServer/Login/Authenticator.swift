@@ -4,7 +4,7 @@ import NodeCore
 import Platform
 import Security
 
-/// What the SASL listeners of a node share.
+/// The state that all SASL listeners of a node share.
 package final class Authenticator: Sendable {
     let audit: AuditLog
     let metrics: LoginMetrics
@@ -14,7 +14,8 @@ package final class Authenticator: Sendable {
     private let passwords: PasswordVerifier
     private let tokens: (any TokenValidator)?
 
-    /// `nil` for a node without a SASL listener, which so starts no thread and draws no random number.
+    /// Returns `nil` for a node without a SASL listener, which thus starts no thread and draws no
+    /// random number.
     package init?(
         listeners: [ListenerSettings],
         tokens: (any TokenValidator)?,

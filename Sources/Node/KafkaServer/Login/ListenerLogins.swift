@@ -5,7 +5,8 @@ import Platform
 import PrincipalMapping
 import Security
 
-/// Logs a client of an HTTP port in exactly where one of some listeners would, as the same principal.
+/// Authenticates an HTTP client exactly when one of the given Kafka listeners would, and as the
+/// same principal.
 package struct ListenerLogins: ApplicationLogins {
     /// A subject is mapped only by the rules of a listener that trusts its certificate.
     private struct Verifier: Sendable {
@@ -15,9 +16,10 @@ package struct ListenerLogins: ApplicationLogins {
     }
 
     private let tokens: (any TokenValidator)?
-    /// The listeners on which a certificate is a login, in their order.
+    /// The listeners that authenticate clients by certificate, in their configured order.
     private let ofCertificates: [Verifier]
-    /// Empty if a listener takes tokens without a certificate.
+    /// The listeners that require a certificate with a token; empty if any listener accepts tokens
+    /// without one.
     private let ofTokens: [Verifier]
     /// `nil` where no certificate is verified.
     private let worker: Worker?
@@ -71,7 +73,8 @@ package struct ListenerLogins: ApplicationLogins {
         await verify(certificate, by: ofCertificates)
     }
 
-    /// The first listener that admits the certificate decides; on SASL_SSL it names nobody.
+    /// The first listener that accepts the certificate decides; on SASL_SSL the principal is
+    /// anonymous.
     private func verify(
         _ chain: any PresentedChain,
         by verifiers: [Verifier]

@@ -15,7 +15,7 @@ package struct ListenerTLS: Sendable {
     private let audit: AuditLog
     private let failures: Counter
 
-    /// The same listeners, with TLS on those whose protocol uses it.
+    /// Returns the listeners with TLS attached to those whose protocol uses it.
     package static func attach(
         to listeners: [BoundListener],
         audit: AuditLog,
@@ -56,7 +56,8 @@ package struct ListenerTLS: Sendable {
         ) { Double(acceptor.certificateExpiry) }
     }
 
-    /// The socket that carries the client's requests; `nil` if it was refused, and closed.
+    /// Performs the handshake and returns the socket for requests; `nil` if the client was refused
+    /// and its socket closed.
     func secure(_ socket: Socket, of client: ClientConnection) async -> Socket? {
         let connection: TLSConnection
         do {

@@ -6,7 +6,8 @@ import Synchronization
 
 /// Bounds the memory of large frames from all clients that are authenticating.
 ///
-/// It is apart from the ``MemoryBudget``, so that strangers cannot hold up authenticated clients.
+/// It is separate from the ``MemoryBudget``, so that unauthenticated clients cannot delay
+/// authenticated ones.
 final class LoginMemory: Sendable {
     static let limit = 32 << 20
 
@@ -27,11 +28,12 @@ final class LoginMemory: Sendable {
 enum LoginError: Error {
     /// The socket is closed, by either side.
     case closed
-    /// The client has had its error, and the audit log its line.
+    /// Authentication failed; the error response is sent and the audit log is written.
     case failed
-    /// The same for a client of bare tokens, whose error is the end of its connection.
+    /// Like `failed`, for a client that sends bare tokens: closing the connection is its only
+    /// error.
     case failedWithoutResponse
-    /// For the broker's log.
+    /// The client sent invalid input; the reason goes to the broker's log.
     case refused(String, RequestSummary? = nil)
 }
 
@@ -89,7 +91,7 @@ final class LoginChannel {
         return try await read(length).array
     }
 
-    /// After an error response: returns when the client closes or sends more, or after a delay.
+    /// After an error response, waits until the client closes or sends more, or a delay passes.
     ///
     /// kafka-python discards a response that it reads together with the end of the connection.
     func waitForClient(on loop: EventLoop) async {

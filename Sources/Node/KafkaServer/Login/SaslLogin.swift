@@ -14,7 +14,8 @@ package enum SaslVersions {
 
 /// One authentication of a connection: ApiVersions, SaslHandshake, then the mechanism's messages.
 ///
-/// Each step is answered before the next frame is read, and any other request ends the connection.
+/// Each response is sent before the next frame is read, and any other request closes the
+/// connection.
 struct SaslLogin {
     struct Success {
         let mechanism: SaslMechanism
@@ -27,7 +28,8 @@ struct SaslLogin {
     static let maxSmallFrameBytes = 8 << 10
     /// A client repeats ApiVersions once, in a version that the broker knows (KIP-511).
     private static let maxApiVersionsRequests = 4
-    /// Ten years: a token's expiry may be any number, and clients convert this one to nanoseconds.
+    /// Ten years; a token's expiry may be any number, and clients convert the session lifetime to
+    /// nanoseconds.
     private static let maxSessionMilliseconds: Int64 = 10 * 365 * 86_400_000
 
     let channel: LoginChannel
@@ -176,7 +178,8 @@ struct SaslLogin {
         return step
     }
 
-    /// `nil` for a session without an end; never 0, which tells a client just that.
+    /// The session's lifetime, or `nil` if it is unlimited; never 0, which clients read as
+    /// unlimited.
     private func sessionMilliseconds(credentialExpiresAt: Int64?) -> Int64? {
         let now = client.loop.clock.wallMilliseconds
         let ofCredential = credentialExpiresAt.map { max($0, now) - max(now, 0) }
@@ -191,7 +194,7 @@ struct SaslLogin {
             + " credentials with SASL mechanism \(mechanism.rawValue)"
     }
 
-    /// Records a failure, and returns once the client may learn of it.
+    /// Records a failure, and returns after the delay that precedes the error response.
     private func report(
         _ failure: SaslFailure,
         _ mechanism: SaslMechanism?,

@@ -7,10 +7,10 @@ import Security
 
 /// The SASL state of one connection, confined to its loop.
 ///
-/// While a login runs it alone reads and writes the socket, so no request of the connection may be
-/// in progress, and no response unsent.
+/// A login has exclusive use of the socket, so while it runs the connection must have no request in
+/// progress and no unsent response.
 final class SaslSession {
-    /// What becomes of an authenticated client's request.
+    /// The decision on a request from an authenticated client.
     enum Admission {
         case serve
         /// It is a handshake that renews the session (KIP-368).

@@ -6,7 +6,7 @@ import KafkaProtocol
 struct TokenFraming {
     let channel: LoginChannel
     let isBare: Bool
-    /// The longest frame.
+    /// The maximum length of a frame.
     let limit: Int
 
     /// The client's next message, and the header of its request unless it is bare.

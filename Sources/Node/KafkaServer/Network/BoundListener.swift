@@ -2,7 +2,7 @@ import ClusterMetadata
 import Platform
 import Security
 
-/// A listener whose address is taken.
+/// A listener that is bound to its address.
 ///
 /// Its settings have the port that the system chose.
 package struct BoundListener: Sendable {
@@ -11,7 +11,7 @@ package struct BoundListener: Sendable {
     /// Set before connections are accepted, if the protocol uses TLS.
     var tls: ListenerTLS?
 
-    /// Takes the addresses of all listeners, or of none.
+    /// Binds all listeners, or none.
     ///
     /// Call it on `loop`.
     package static func bind(

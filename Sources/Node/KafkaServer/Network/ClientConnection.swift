@@ -3,15 +3,15 @@ import Platform
 import Security
 import Synchronization
 
-/// What an API keeps for one connection; see ``ClientConnection/state(_:)``.
+/// State that an API keeps per connection; see ``ClientConnection/state(_:)``.
 package protocol ConnectionState: AnyObject, Sendable {
     init()
 }
 
-/// What handlers may know of the connection a request came over.
+/// The view that handlers have of the connection on which a request arrived.
 package final class ClientConnection: RequestOrigin {
     package let peer: String
-    /// The listener that accepted it, as it is bound.
+    /// The listener that accepted the connection, with its bound address.
     package let listener: ListenerSettings
     package let loop: EventLoop
     private let log: Logger
@@ -55,7 +55,7 @@ package final class ClientConnection: RequestOrigin {
     /// Handlers use ``RequestContext/identity``.
     package var identity: ClientIdentity { currentIdentity.withLock { $0 } }
 
-    /// Requests that start from now on are those of `principal`.
+    /// Attributes all later requests to `principal`.
     ///
     /// Call it on the connection's loop.
     package func authenticate(as principal: Principal, mechanism: String? = nil) {
@@ -90,7 +90,7 @@ package final class ClientConnection: RequestOrigin {
 
     func isIdle(since moment: Int64) -> Bool { lastActiveNanoseconds < moment }
 
-    // MARK: Its end
+    // MARK: Closing
 
     package var hasEnded: Bool { waits.withLock { $0.hasEnded } }
 

@@ -8,10 +8,10 @@ package final class ClientSoftware: ConnectionState {
 
     package init() {}
 
-    /// `nil` until the client names it.
+    /// `nil` until the client has sent its software name.
     package var current: (name: String, version: String)? { labels.withLock { $0 } }
 
-    /// Both are ASCII.
+    /// Stores the name and version, which must be ASCII.
     package func set(name: String, version: String) {
         let limit = Self.maxBytes
         labels.withLock { $0 = (String(name.prefix(limit)), String(version.prefix(limit))) }

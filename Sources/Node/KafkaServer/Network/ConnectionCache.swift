@@ -3,10 +3,10 @@ import KafkaMessages
 import NodeCore
 import Security
 
-/// What a connection's last request looked up in the metadata, for as long as that is unchanged.
+/// Caches the metadata lookups of a connection's last request until the metadata changes.
 ///
-/// Most requests are like the one before, and so need neither the image's node-wide lock nor a hash.
-/// Confined to the loop of its connection.
+/// Most requests resemble the previous one, and so need neither the image's node-wide lock nor a
+/// hash. Confined to the loop of its connection.
 package final class ConnectionCache {
     private var lastAccess: (access: Access, imageVersion: UInt64)?
     private var lastTopic: MetadataImage.Topic?

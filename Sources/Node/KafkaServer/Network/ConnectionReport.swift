@@ -1,8 +1,9 @@
 import Security
 
-/// An open connection at one moment.
+/// A snapshot of an open connection.
 ///
-/// It is made on the connection's loop, so it only refers to texts; its reader formats them.
+/// It is created on the connection's loop, so it only references strings and leaves formatting to
+/// the caller.
 package struct ConnectionReport: Sendable {
     /// Unique within one run of the node.
     package let number: Int
@@ -10,13 +11,13 @@ package struct ConnectionReport: Sendable {
     package let identity: ClientIdentity
     /// `nil` without a login.
     package let mechanism: String?
-    /// `nil` before the first request; those of a login do not count.
+    /// `nil` before the first request; login requests do not count.
     package let lastRequest: RequestSummary?
     package let requestsInProgress: Int
-    /// Since 1970.
+    /// When the connection was opened, in milliseconds since 1970.
     package let openedMilliseconds: Int64
     package let ageMilliseconds: Int64
-    /// Since the last request arrived.
+    /// The time since the last request arrived.
     package let idleMilliseconds: Int64
     package let total: ConnectionTraffic.Counts
     package let rates: ConnectionTraffic.Rates

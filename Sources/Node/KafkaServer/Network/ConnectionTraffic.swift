@@ -1,7 +1,7 @@
-/// Counts what one connection has carried: since it was opened, and in the last 30 to 60 seconds.
+/// Counts one connection's traffic, both since it was opened and in the last 30 to 60 seconds.
 ///
-/// The recent figures cover the current window and the one before. Only a request moves the window,
-/// so a response counts in that of the latest request, and sending needs no clock.
+/// The recent figures cover the current window and the previous one. Only a request advances the
+/// window, so a response counts in the window of the latest request, and sending needs no clock.
 package struct ConnectionTraffic: Sendable {
     package struct Counts: Equatable, Sendable {
         package var requests: Int64 = 0
@@ -38,12 +38,12 @@ package struct ConnectionTraffic: Sendable {
 
     mutating func countSent(bytes: Int) { total.bytesOut &+= Int64(bytes) }
 
-    /// Per second.
+    /// The recent rates, per second.
     func rates(at now: Int64) -> Rates {
         var current = self
         current.advance(to: now)
         let start = max(opened, current.windowStart - Self.windowNanoseconds)
-        // The first request of a new connection would otherwise pass for a great load.
+        // Use at least a second, or a new connection's first request would look like a high load.
         let seconds = max(1, Double(now - start) / 1e9)
         let before = current.totalAtPreviousWindow
         var rates = Rates()

@@ -3,11 +3,12 @@ import Platform
 import Security
 import Synchronization
 
-/// Holds each address to its number of open connections and to its rate of new ones.
+/// Limits each address's number of open connections and its rate of new connections.
 final class ConnectionsPerAddress: Sendable {
     private let quotas: ClientQuotas?
     private let refusals: Counter
-    /// Also of addresses without a limit, which may get one.
+    /// The open connections per address, including addresses without a limit, which may get one
+    /// later.
     ///
     /// An address without connections has no entry, so `max.connections` bounds the size.
     private let counts = Mutex<[String: Int]>([:])
@@ -30,7 +31,7 @@ final class ConnectionsPerAddress: Sendable {
         counts.withLock { $0[host] = $0[host].flatMap { $0 > 1 ? $0 - 1 : nil } }
     }
 
-    /// Returns why the connection is refused instead, if it is.
+    /// Counts a connection, or returns the reason why it is refused.
     private func count(_ host: String, within limits: AddressLimits) -> String? {
         guard quotas?.admitsConnection(from: host) ?? true else {
             return "its address is over its quota connection_creation_rate"

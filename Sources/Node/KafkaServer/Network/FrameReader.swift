@@ -16,7 +16,7 @@ final class FrameReader {
     private var start = 0
     private var end = 0
 
-    /// Where large frames are counted, and on whose loop they are read.
+    /// The budget that large frames are charged to, and the loop that reads them.
     struct Accounting {
         let budget: MemoryBudget
         let loop: EventLoop
@@ -130,7 +130,7 @@ final class FrameReader {
     }
 }
 
-/// Closes the connection of a request that does not get on while others wait for room.
+/// Closes the connection of a request that arrives too slowly while others wait for memory.
 private final class Hurry {
     private static let nanoseconds = Int64.seconds(2)
 
@@ -140,7 +140,7 @@ private final class Hurry {
     private let loop: EventLoop
     private var timer: LoopTimer?
     private var lastSeen = 0
-    /// It waits itself: that is not for its client to answer for.
+    /// Whether the request itself waits for memory, which does not count against its client.
     var isHeldBack = false
     private var wasHeldBack = false
     private(set) var isOver = false
@@ -158,7 +158,7 @@ private final class Hurry {
     }
 
     private func look() {
-        // What a client that is alive sends in the time is far more.
+        // A healthy client sends far more than this per interval.
         let hasStalled = arrival.bytes - lastSeen < 64 << 10 && !isHeldBack && !wasHeldBack
         (lastSeen, wasHeldBack) = (arrival.bytes, isHeldBack)
         guard hasStalled && pool.hasWaiting else {

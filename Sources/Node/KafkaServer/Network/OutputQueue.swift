@@ -2,16 +2,17 @@ import Bytes
 import NodeCore
 import Platform
 
-/// The responses of one connection that its socket has not taken yet, and the memory they keep.
+/// The responses of one connection that are not yet written to its socket, and their memory.
 ///
-/// The writer takes everything that is queued and sends it in chunks, so that progress shows. The
-/// memory of what it took is released only after the last chunk: pieces share their blocks.
+/// The writer takes everything that is queued and sends it in chunks, so that progress is visible.
+/// The memory is released only after the last chunk, because pieces share their blocks.
 struct OutputQueue {
-    /// A reader that takes less than one chunk in ``Connection``'s stall timeout has stalled.
+    /// A client that reads less than one chunk within ``Connection``'s stall timeout has stalled.
     static let chunkBytes = 256 << 10
-    /// The block and the bookkeeping of a response, however short it is.
+    /// The fixed memory cost of a response: its block and its bookkeeping.
     private static let overheadBytes = 320
-    /// Less is not counted in the budget, which spares small responses a counter that all loops share.
+    /// Smaller totals are not charged, so that small responses avoid a counter that all loops
+    /// share.
     private static let leastCharge = 4 << 10
 
     private let budget: MemoryBudget
@@ -30,7 +31,7 @@ struct OutputQueue {
     var isCharged: Bool { charged > 0 }
     var isBeingWritten: Bool { takenBytes > 0 }
 
-    /// Counts a response that is complete; ``append(_:)`` follows when those before it are.
+    /// Counts a complete response; ``append(_:)`` follows once all earlier responses are complete.
     mutating func reserve(_ response: ByteRope) { bytes += Self.memory(of: response) }
 
     mutating func append(_ response: ByteRope) {
@@ -42,7 +43,7 @@ struct OutputQueue {
         queued.append(response)
     }
 
-    /// The socket has taken the first `count` bytes of ``queued``.
+    /// Records that the first `count` bytes of ``queued`` were written to the socket.
     mutating func wrote(_ count: Int) {
         queued = queued.remainder(after: count)
         guard queued.isEmpty else { return }
@@ -87,7 +88,7 @@ struct RopeChunks: Sequence, IteratorProtocol {
     private let rope: ByteRope
     private let size: Int
     private var index = 0
-    /// Bytes of the piece at `index` that earlier chunks have.
+    /// The bytes of the piece at `index` that earlier chunks contain.
     private var offset = 0
 
     init(_ rope: ByteRope, size: Int) {

@@ -13,7 +13,8 @@ package final class ClientQuotas: Sendable {
     private let throttleTimes: [QuotaKey: LatencyHistogram]
     private let published: PublishedImage
     private let clock: any Clock
-    /// Apart, so that a client cannot push out its user's account by inventing client ids.
+    /// Two separate tables, so that a client cannot evict its user's account by inventing client
+    /// ids.
     private let accounts = Mutex((ofUsers: QuotaAccounts(), ofClientIDs: QuotaAccounts()))
     private let addressAccounts = Mutex(QuotaAccounts())
 
@@ -33,7 +34,7 @@ package final class ClientQuotas: Sendable {
         }
     }
 
-    /// False while the cluster has no quota; requests then need nothing else from here.
+    /// False while the cluster has no quota; requests then skip all quota checks.
     var isActive: Bool { published.hasQuotas }
 
     /// The quota that applies to a client now, if any.
@@ -79,7 +80,7 @@ package final class ClientQuotas: Sendable {
     }
 }
 
-/// One quota of one client, as it was when it was looked up.
+/// One quota of one client, as of its lookup.
 struct QuotaMeter {
     let key: QuotaKey
     let user: String
@@ -108,7 +109,7 @@ struct QuotaMeter {
     }
 }
 
-/// The charges to an account up to some moment.
+/// The charges to an account up to a point in time.
 struct QuotaDebt {
     let meter: QuotaMeter
     let bucket: QuotaAccount.Bucket

@@ -5,24 +5,26 @@ import NodeCore
 import Platform
 import Security
 
-/// Holds one connection to its client's quotas; confined to the connection's loop.
+/// Enforces a client's quotas on one connection; confined to the connection's loop.
 ///
-/// A request is served and charged, its response states the throttle time, and the connection starts
-/// nothing more until that has passed (KIP-219). Only a connection's first request under a quota can
-/// wait beforehand: see ``QuotaAccount/Bucket/firstRequests``.
+/// A request is served and charged, its response states the throttle time, and the connection
+/// starts no further request until that time has passed (KIP-219). Only a connection's first
+/// request under a quota can wait before it starts: see ``QuotaAccount/Bucket/firstRequests``.
 final class ConnectionThrottle {
-    /// How long a first request waits for a place in line, and then at most in it; twice this is
-    /// below the 30 seconds after which clients give a request up.
+    /// The longest that a first request waits to enter the queue, and then in the queue.
+    ///
+    /// Twice this is below the 30 seconds after which clients time a request out.
     static let firstRequestTimeout = Int64.seconds(10)
     /// How soon a waiting connection notices a changed quota.
     private static let checkInterval = Int64.seconds(1)
-    /// A shorter wait is not worth a timer; the bucket gives the difference back.
+    /// A shorter wait is not worth a timer; the token bucket makes up for the difference.
     private static let shortestWait = Int64.milliseconds(1)
-    /// A waiting request larger than this is given up when so many checks in a row find no memory.
+    /// A waiting request above this size fails after `checksWithoutMemory` consecutive checks find
+    /// memory exhausted.
     private static let smallRequestBytes = 1 << 10
     private static let checksWithoutMemory = 3
 
-    /// Why the connection is closed instead.
+    /// Why the connection is closed instead of throttled.
     enum Failure: Error, CustomStringConvertible {
         case overQuota(QuotaKey)
         case holdsMemory(bytes: Int)
@@ -41,7 +43,7 @@ final class ConnectionThrottle {
     private let quotas: ClientQuotas
     private let router: RequestRouter
     private let client: ClientConnection
-    /// What must be paid before the next request starts; at most one per quota.
+    /// The debts that must be paid before the next request starts; at most one per quota.
     private var debts: [QuotaDebt] = []
     /// By quota, the account that the last request was charged to.
     private var accounts: [QuotaKey: QuotaAccount] = [:]
@@ -61,8 +63,8 @@ final class ConnectionThrottle {
 
     /// Waits until the request in `frame` may start, or `isOpen` is false.
     ///
-    /// - Returns: What to charge the request to; `nil` if no quota applies to it.
-    /// - Throws: What closes the connection, with the request not begun.
+    /// - Returns: The usage to charge the request to; `nil` if no quota applies to it.
+    /// - Throws: A failure that closes the connection; the request has not started.
     func admit(
         _ frame: ByteSlice,
         _ api: Int16,
@@ -95,7 +97,8 @@ final class ConnectionThrottle {
         return usage
     }
 
-    /// Charges what is known before the request starts, so that pipelined requests wait for it.
+    /// Charges the cost that is known before the request starts, so that pipelined requests wait
+    /// for it.
     private func charge(
         _ amount: Double,
         to entry: RequestUsage.Entry,
@@ -106,7 +109,8 @@ final class ConnectionThrottle {
         var meter = entry.meter
         if entry.isFirst {
             let deadline = now + Self.firstRequestTimeout
-            // A client gives up on a longer wait and sends again, so the line would grow for ever.
+            // A client times out on a longer wait and resends, so the queue would grow without
+            // bound.
             while meter.debt(in: .firstRequests, now: now).delay(now: now)
                 > Self.firstRequestTimeout, isOpen(), expectsResponse(frame, api)
             {
@@ -139,7 +143,7 @@ final class ConnectionThrottle {
         if debt.delay(now: now) > 0 { debts.append(debt) }
     }
 
-    /// The throttle time of a request that ends now, which the metrics count.
+    /// Returns the throttle time of a request that ends now, and records it in the metrics.
     func reportThrottleTime() -> Int32 {
         let now = now
         let delays = debts.lazy.map { (key: $0.meter.key, nanoseconds: $0.delay(now: now)) }
@@ -179,7 +183,7 @@ final class ConnectionThrottle {
         }
     }
 
-    /// What waits here must not keep other clients from being served.
+    /// Fails a large waiting request that holds memory that other clients need.
     private func checkMemory(holding bytes: Int) throws(Failure) {
         let isInTheWay = bytes > Self.smallRequestBytes && router.budget.isExhausted
         exhaustedChecks = isInTheWay ? exhaustedChecks + 1 : 0

@@ -4,21 +4,22 @@ import NodeCore
 import Platform
 import Security
 
-/// Holds one request that creates or deletes partitions to `controller_mutation_rate` (KIP-599).
+/// Enforces `controller_mutation_rate` on one request that creates or deletes partitions (KIP-599).
 ///
-/// A change of any size passes while its client is not in debt.
+/// A change of any size is allowed while its client is not in debt.
 package struct MutationQuota {
-    /// Below the 30 seconds after which clients give a request up.
+    /// Below the 30 seconds after which clients time a request out.
     private static let maxWait = Int64.seconds(25)
     /// How soon a waiting request notices a changed quota.
     private static let checkInterval = Int64.seconds(1)
 
-    /// What a debt does to the request's next change.
+    /// How a debt affects the request's next change.
     private enum Mode {
         case refuses
-        /// The version has no error for it, so the request waits for earlier requests' debt.
+        /// The request's version has no throttling error, so it waits until earlier requests' debt
+        /// is paid.
         case waits(until: Int64)
-        /// Such a request has begun, and is carried out whole.
+        /// A request that had to wait has started, and all its changes are carried out.
         case passes
     }
 
@@ -27,7 +28,7 @@ package struct MutationQuota {
     private var mode = Mode.refuses
     private var throttledUntil = Int64.min
 
-    /// `strictVersion` is the first of the API that knows THROTTLING_QUOTA_EXCEEDED.
+    /// `strictVersion` is the API's first version that has THROTTLING_QUOTA_EXCEEDED.
     package init(_ quotas: ClientQuotas, for context: RequestContext, strictVersion: Int16) {
         self.quotas = quotas
         self.context = context
@@ -36,7 +37,8 @@ package struct MutationQuota {
 
     private var now: Int64 { context.client.loop.clock.monotonicNanoseconds }
 
-    /// Runs a change of so many partitions; one that certainly failed costs nothing.
+    /// Runs and charges a change of `partitions` partitions; a change that certainly failed is
+    /// free.
     package mutating func spend<T>(
         _ partitions: Int,
         on change: () async throws(MetadataError) -> T
@@ -59,7 +61,7 @@ package struct MutationQuota {
         }
     }
 
-    /// The throttle time of the response, which the metrics count.
+    /// Returns the throttle time of the response, and records it in the metrics.
     package func reportThrottleTime() -> Int32 {
         let now = now
         guard throttledUntil > now else { return 0 }

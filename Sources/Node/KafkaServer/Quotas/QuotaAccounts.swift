@@ -1,13 +1,15 @@
 import ClusterMetadata
 import Synchronization
 
-/// What the clients that share one quota have used of it on this node.
+/// The usage on this node of one quota, by all clients that share it.
 final class QuotaAccount: Sendable {
     enum Bucket {
-        /// Every request; a connection pays after it, by not being read.
+        /// Charged for every request; the connection pays afterwards, by not being read.
         case all
-        /// Only the first request of each connection. These wait for one another before they start,
-        /// since a client that reconnects would never pay afterwards.
+        /// Charged only for the first request of each connection.
+        ///
+        /// These requests wait for one another before they start, since a client that reconnects
+        /// would never pay afterwards.
         case firstRequests
     }
 
@@ -38,7 +40,7 @@ final class QuotaAccount: Sendable {
 /// current one. Dropping an account forgives its debt, and so never slows a client.
 struct QuotaAccounts {
     static let generationBytes = 4 << 20
-    /// An account and its entry, without the names.
+    /// The memory of an account and its entry, without the names.
     static let accountBytes = 256
 
     private struct Key: Hashable {

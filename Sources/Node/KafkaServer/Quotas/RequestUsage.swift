@@ -8,7 +8,7 @@ import Platform
 /// until it first waits, and to encode the response. The simulator's clock stands still meanwhile, so
 /// there only the base cost counts.
 package final class RequestUsage {
-    /// Stands for what is not timed: system calls, and work on other threads.
+    /// The fixed cost of work that is not timed: system calls, and work on other threads.
     static let baseNanoseconds = Int64.microseconds(20)
 
     struct Entry {
@@ -20,8 +20,10 @@ package final class RequestUsage {
     private let throttle: ConnectionThrottle
     private let time: Entry?
     private let fetched: Entry?
-    /// A request costs at most a second of its quota, so that a pause of the process while it is
-    /// timed cannot silence a client for long.
+    /// The time that may still be charged.
+    ///
+    /// A request costs at most a second of its quota, so that a process pause while it is timed
+    /// cannot throttle a client for long.
     private var chargeableTime: Double
     /// The start of the work being timed, or of its part that is not charged yet.
     private var timedSince: Int64?
@@ -51,11 +53,12 @@ package final class RequestUsage {
         return try work()
     }
 
-    /// Lowers a fetch to a second of its quota, which keeps throttle times short; its first batch is
-    /// returned whatever its size.
+    /// Limits a fetch to one second of its quota, which keeps throttle times short.
     ///
-    /// - Returns: False if it is to get no records: it is the first of its connection, and its
-    ///   client is in debt.
+    /// The first batch is returned whatever its size.
+    ///
+    /// - Returns: False if the fetch must get no records, because it is the first of its connection
+    ///   and its client is in debt.
     package func limit(maxBytes: inout Int32, isIncremental: Bool) -> Bool {
         guard let fetched else { return true }
         maxBytes = Int32(min(Double(maxBytes), fetched.meter.rate))

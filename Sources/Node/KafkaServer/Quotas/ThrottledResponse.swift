@@ -1,8 +1,8 @@
 import KafkaMessages
 
-/// A response that can tell its client to pause; versions without the field leave it out.
+/// A response with a throttle time; versions without the field omit it.
 ///
-/// A test holds this list to the APIs that are served.
+/// A test checks this list against the APIs that are served.
 protocol ThrottledResponse {
     var throttleTimeMs: Int32 { get set }
 }

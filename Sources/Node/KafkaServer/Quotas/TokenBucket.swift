@@ -3,7 +3,7 @@
 /// Debt is paid in the order of the charges. It is kept in units, not in time, so that a new rate
 /// also applies to those who already wait.
 struct TokenBucket {
-    /// The total of all charges up to one of them.
+    /// The running total of all charges up to a given charge.
     typealias Position = Double
 
     /// Keeps the waits of absurdly small rates representable.
@@ -23,7 +23,8 @@ struct TokenBucket {
         updated = now
     }
 
-    /// Pays for the time since the last call; it is not known when within it the rate changed.
+    /// Pays off debt for the time since the last call, at the higher rate, since the time of a rate
+    /// change is unknown.
     mutating func advance(to now: Int64, rate newRate: Double) {
         let seconds = Double(max(0, now - updated)) / 1e9
         paid = min(end + newRate * creditSeconds, paid + max(rate, newRate) * seconds)

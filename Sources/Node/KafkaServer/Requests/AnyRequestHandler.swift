@@ -3,7 +3,7 @@ import KafkaMessages
 import NodeCore
 import Security
 
-/// A handler without its types: decodes a body, authorizes it and begins the work on it.
+/// A type-erased handler, which decodes a request body, authorizes it and starts the work.
 package struct AnyRequestHandler: Sendable {
     let api: APIKey
     let versions: ClosedRange<Int16>
@@ -24,10 +24,10 @@ package struct AnyRequestHandler: Sendable {
     }
 }
 
-/// Who sent a request, and how.
+/// The sender, version and limits of a request.
 package struct RequestContext: Sendable {
     package let client: ClientConnection
-    /// As it was when the request started.
+    /// The client's identity when the request started.
     package let identity: ClientIdentity
     package let access: Access
     package let clientID: String

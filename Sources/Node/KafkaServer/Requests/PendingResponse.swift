@@ -2,7 +2,8 @@ import Bytes
 import KafkaMessages
 import Platform
 
-/// The place of a response in its connection's order, from the request's arrival until it is known.
+/// A response's slot in its connection's order, from the request's arrival until its outcome is
+/// known.
 ///
 /// Confined to the loop of its connection.
 package final class PendingResponse: @unchecked Sendable {
@@ -11,30 +12,31 @@ package final class PendingResponse: @unchecked Sendable {
     package enum Turn {
         case first
         case later
-        /// The request ends once they have.
+        /// The request ends once all earlier requests have ended.
         case awaited(by: any WaitingRequest)
     }
 
-    /// The memory that the request is counted as.
+    /// The memory that is charged for the request.
     var requestBytes: Int
-    /// The list elements that were decoded.
+    /// The number of list elements that were decoded.
     var elements = 0
     /// False for a produce that waited for space in the WAL and found none.
     package var isAdmitted = true
     /// `nil` unless a quota applies to the request.
     package var usage: RequestUsage?
-    /// That of its connection; `nil` during a login.
+    /// The connection's cache; `nil` during a login.
     package var cache: ConnectionCache?
     package var turn = Turn.first
     /// Known once the header is read.
     var origin: RequestSummary?
-    /// Of the response, the bytes that are fetched records: they are counted already.
+    /// The bytes of fetched records in the response, which are already charged to the budget.
     package private(set) var recordBytes = 0
-    /// What encoding those will copy, with their partitions' headers: the frame then need not grow.
+    /// The record bytes and partition headers that encoding will copy, so that the frame need not
+    /// grow.
     package private(set) var copiedBytes = 0
-    /// Nanoseconds of the loop's monotonic clock.
+    /// The arrival time, in nanoseconds of the loop's monotonic clock.
     private(set) var arrived: Int64
-    /// Where the time it takes is counted.
+    /// The histogram that records the request's latency.
     var latency: LatencyHistogram?
     package private(set) var outcome: RequestOutcome?
     /// `nil` once the request has ended.
@@ -46,7 +48,7 @@ package final class PendingResponse: @unchecked Sendable {
         self.owner = owner
     }
 
-    /// Makes it as new, for the connection's next request; nothing else may refer to it.
+    /// Resets the object for the connection's next request; nothing else may refer to it.
     func reset(requestBytes: Int, arrived: Int64, owner: any ResponseOwner) {
         self.requestBytes = requestBytes
         self.arrived = arrived
@@ -55,7 +57,7 @@ package final class PendingResponse: @unchecked Sendable {
         (usage, cache, origin, latency, outcome) = (nil, nil, nil, nil, nil)
     }
 
-    /// Counts the records that the response has of one partition.
+    /// Counts one partition's records in the response.
     package func add(fetched records: ByteRope) {
         guard !records.isEmpty else { return }
         recordBytes += records.count
@@ -71,17 +73,17 @@ package final class PendingResponse: @unchecked Sendable {
         owner.ended(self)
     }
 
-    /// Lets go of the response's bytes, which the connection has queued.
+    /// Releases the response's bytes, which the connection has queued.
     func releaseBytes() { outcome = .silence }
 
-    /// All earlier requests of the connection have ended.
+    /// Called when all earlier requests of the connection have ended.
     func becomeFirst() {
         let previous = turn
         turn = .first
         if case .awaited(let request) = previous { request.earlierRequestsEnded() }
     }
 
-    /// Drops the response; the connection is closed in its place.
+    /// Drops the response, and closes the connection instead.
     func withdraw(because reason: String) { outcome = .close(reason) }
 }
 
@@ -90,7 +92,7 @@ package protocol WaitingRequest: AnyObject {
     func earlierRequestsEnded()
 }
 
-/// Who sent which request, for log lines.
+/// The API, version and client id of a request, for log lines.
 package struct RequestSummary: Sendable {
     let apiKey: Int16
     let version: Int16
@@ -110,17 +112,17 @@ package struct RequestSummary: Sendable {
     }
 }
 
-/// Who sends responses on; it is there until all have ended.
+/// Sends the responses of a connection; it exists until all its requests have ended.
 package protocol ResponseOwner: AnyObject, Sendable {
-    /// The outcome of a response is there; called once for each, on its loop.
+    /// Called once per response, on its loop, when the outcome is known.
     func ended(_ response: PendingResponse)
 }
 
-/// What became of a request.
+/// The outcome of a request.
 package enum RequestOutcome: Sendable {
     case response(ByteRope)
-    /// Nothing is answered: a produce with acks=0 that succeeded.
+    /// No response is sent: a produce with acks=0 succeeded.
     case silence
-    /// The connection cannot go on: acks=0 that failed, as Kafka does it.
+    /// The connection must be closed, for example after a failed produce with acks=0, as in Kafka.
     case close(String)
 }

@@ -70,16 +70,16 @@ package final class RequestRouter: Sendable {
 
     /// Whether a request may start while earlier ones of the same API are in progress.
     ///
-    /// These hand their writes to the log in the order they start, before they first wait, so each
-    /// sees the effect of those before it all the same.
+    /// Such requests hand their writes to the log in start order, before they first suspend, so
+    /// each still sees the effects of earlier ones.
     static func isPipelined(_ apiKey: Int16) -> Bool {
         apiKey == APIKey.produce.rawValue || apiKey == APIKey.offsetCommit.rawValue
     }
 
-    /// Begins the request in a frame, up to its ordering point.
+    /// Starts the request in a frame, and runs it up to its ordering point.
     ///
-    /// - Throws: What closes the connection, with nothing begun: a header or body that cannot be
-    ///   read or is too large, or an API or version that the broker cannot answer.
+    /// - Throws: An error that closes the connection before the request has started: a malformed or
+    ///   oversized header or body, or an API or version for which the broker has no response.
     package func begin(
         _ frame: ByteSlice,
         from client: ClientConnection,
@@ -129,8 +129,8 @@ package final class RequestRouter: Sendable {
             throw RequestError.tooLarge(frame.count, limit: limits.maxRequestBytes)
         }
         do throws(MalformedBytes) {
-            // Bytes after the body are passed over, as Kafka does: librdkafka asks for all topics
-            // with a Metadata request that is three bytes too long.
+            // Bytes after the body are ignored, as in Kafka: librdkafka asks for all topics with a
+            // Metadata request that is three bytes too long.
             try handler.begin(&reader, context, pending)
         } catch {
             guard case .invalidLength(let count) = error, count > reader.elementsLeft,
@@ -149,7 +149,8 @@ package final class RequestRouter: Sendable {
         _ handler: AnyRequestHandler,
         from client: ClientConnection
     ) throws -> RequestOutcome {
-        // Clients open with their newest version and learn from the response what to ask (KIP-511).
+        // Clients start with their newest version, and learn the supported ones from the response
+        // (KIP-511).
         if handler.api == .apiVersions {
             var response = ApiVersionsResponse()
             response.errorCode = ErrorCode.unsupportedVersion.rawValue

@@ -3,7 +3,7 @@ import KafkaMessages
 
 /// The bytes of a response: length, header, body.
 package enum ResponseFrame {
-    /// Encoding takes no more memory than `limit`, whatever the message would become.
+    /// Encodes a response in at most `limit` bytes of memory, however large the message is.
     package static func encode<M: KafkaMessage>(
         _ message: M,
         version: Int16,
@@ -25,7 +25,7 @@ package enum ResponseFrame {
         return finish(writer, limit: limit)
     }
 
-    /// A frame up to its header, to be ended by ``finish(_:limit:)``.
+    /// Writes a frame's length and header; ``finish(_:limit:)`` completes the frame.
     static func begin(correlationID: Int32, capacity: Int = 256, limit: Int) -> ByteWriter {
         var writer = ByteWriter(capacity: capacity, limit: limit)
         writer.write(Int32(0))

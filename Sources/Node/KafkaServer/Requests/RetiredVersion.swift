@@ -4,8 +4,8 @@ import KafkaProtocol
 
 /// A request version that Kafka 4.0 removed and clients in use still send.
 ///
-/// It is answered with `UNSUPPORTED_VERSION` in its own layout, which the generated messages no longer
-/// have. All but DescribeAcls list topics and their partitions, and have an error per partition.
+/// It gets `UNSUPPORTED_VERSION` in that version's layout, which the generated messages lack. All
+/// but DescribeAcls list topics and their partitions, and have an error per partition.
 struct RetiredVersion {
     private enum Field {
         case fixed(bytes: Int)
@@ -62,7 +62,7 @@ struct RetiredVersion {
         switch api {
         // The timeout, after acks.
         case .produce: [.fixed(bytes: 4)]
-        // Replica id, longest wait, least bytes; from version 3 most bytes.
+        // Replica id, max wait and min bytes; from version 3, max bytes.
         case .fetch: [.fixed(bytes: version >= 3 ? 16 : 12)]
         // The group; from version 1 generation and member.
         case .offsetCommit: version >= 1 ? [.string, .fixed(bytes: 4), .string] : [.string]
@@ -74,7 +74,7 @@ struct RetiredVersion {
     private var fieldsAfterPartition: [Field] {
         switch api {
         case .produce: [.bytes]
-        // Offset and most bytes.
+        // Offset and max bytes.
         case .fetch: [.fixed(bytes: 12)]
         // The offset, in version 1 a timestamp, and metadata.
         case .offsetCommit: [.fixed(bytes: version >= 1 ? 16 : 8), .string]

@@ -2,11 +2,11 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// A fetch's request to learn of the next change of one partition.
+/// A fetch's request to be notified of the next change of one partition.
 package struct PartitionWatch: Sendable, Equatable {
-    /// Where the fetch's session has the partition.
+    /// The partition's slot in the fetch session.
     package let slot: Int
-    /// Tells it from earlier watches of that slot, which may still be on their way.
+    /// Distinguishes this watch from earlier watches of the slot, which may still be in flight.
     package let serial: Int
 
     package init(slot: Int, serial: Int) {
@@ -36,7 +36,7 @@ package final class ChangedPartitions: Sendable {
         waiting?.fire()
     }
 
-    /// Fires `signal` as soon as the list is not empty, unless it is taken first.
+    /// Fires `signal` as soon as the list is not empty, unless ``take(into:)`` is called first.
     package func notify(_ signal: Signal) {
         let isDue = state.withLock { state in
             if state.watches.isEmpty { state.waiting = signal }

@@ -12,7 +12,8 @@ struct InlineList<Element>: RandomAccessCollection, MutableCollection {
     var startIndex: Int { 0 }
     var endIndex: Int { head == nil ? 0 : 1 + tail.count }
 
-    /// It copies: an accessor that yields in two places is not inlined, and allocates its frame.
+    /// Copies the element, because an accessor that yields in two places is not inlined and
+    /// allocates its frame.
     subscript(index: Int) -> Element {
         @inline(__always) get {
             guard index == 0 else { return tail[index - 1] }

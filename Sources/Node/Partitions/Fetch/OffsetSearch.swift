@@ -3,7 +3,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 
-/// An offset that was asked for by its time.
+/// The result of an offset lookup by timestamp.
 package struct OffsetLookup: Sendable {
     package var error: ErrorCode
     package var offset: Int64 = -1
@@ -59,7 +59,7 @@ package enum OffsetQuery: Sendable {
     }
 }
 
-/// Answers one ListOffsets query on a partition's leader.
+/// Runs one ListOffsets query on a partition's leader.
 struct OffsetSearch {
     let partition: Partition
     let reader: PartitionReader
@@ -129,14 +129,14 @@ struct OffsetSearch {
                     return OffsetLookup(error: reader.cannotRead(partition, from: start, error))
                 }
             }
-            // Retention or a rewrite was faster than the search, which is repeated on what is left.
+            // Retention or a rewrite overtook the search, so repeat it on the remaining log.
         }
     }
 
     private func find(_ timestamp: Int64, from offset: Offset) async throws -> TimeLookup.Found? {
         var next: Offset? = offset
         while let start = next.map({ max($0, log.visibleStartOffset) }) {
-            // In each round, because local retention goes on during the search.
+            // Checked in each round, because local retention continues during the search.
             if log.isOnlyRemote(start) {
                 let remote = try reader.remote.lookup(in: log, from: start, until: deadline)
                 next = remote.end
@@ -155,7 +155,7 @@ struct OffsetSearch {
     /// The first record with the largest timestamp.
     private func findNewest() async throws -> TimeLookup.Found? {
         let local = try await findNewestLocal()
-        // Afterwards, so that it includes the segments that were dropped meanwhile.
+        // Search the bucket second, so that it covers segments that were dropped meanwhile.
         guard log.isOnlyRemote(log.visibleStartOffset) else { return local }
         return try await reader.remote.lookup(
             in: log,

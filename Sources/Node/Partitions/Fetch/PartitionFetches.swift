@@ -4,12 +4,12 @@ import Platform
 
 /// The fetches that watch one partition for its next change.
 ///
-/// Whatever a read depends on calls ``changed()`` where it is stored, so before a produce is
-/// acknowledged: the log's offsets, the leadership, the membership, and the partition's end.
+/// All state that a read depends on calls ``changed()`` when it is set, and thus before a produce
+/// is acknowledged: the log's offsets, the leadership, the membership, and the partition's removal.
 final class PartitionFetches: @unchecked Sendable {
     // Unchecked: confined to the loop of its partition.
 
-    /// Counts the changes: a read notes it, so that a later watch misses none.
+    /// The number of changes; a read records it, so that a watch that is set later misses none.
     private(set) var changeCount = 0
     /// How often a fetch has read the partition.
     private(set) var readCount = 0
@@ -32,8 +32,8 @@ final class PartitionFetches: @unchecked Sendable {
         #endif
     }
 
-    /// Adds `watch` to `list` at the first change after the read that noted `seen`; at once if
-    /// there was one.
+    /// Adds `watch` to `list` at the first change after change count `seen`, or at once if there
+    /// has been one.
     func add(_ watch: PartitionWatch, for list: ChangedPartitions, after seen: Int) {
         if seen == changeCount { watches.append((list, watch)) } else { list.add(watch) }
     }
@@ -46,7 +46,8 @@ final class PartitionFetches: @unchecked Sendable {
         watches.removeAll { $0.list === list && $0.watch == watch }
     }
 
-    /// Ends all watches, so a consumer that does not come back costs later changes nothing.
+    /// Fires and removes all watches, so that a consumer that never returns adds no cost to later
+    /// changes.
     func changed() {
         changeCount += 1
         guard !watches.isEmpty else { return }

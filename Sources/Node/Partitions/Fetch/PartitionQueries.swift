@@ -3,7 +3,8 @@ import LogStorage
 import Platform
 
 extension PartitionShard {
-    /// `deadline`, by the monotonic clock, bounds the wait for the object store.
+    /// Looks up an offset; `deadline`, on the monotonic clock, bounds the wait for the object
+    /// store.
     package func offset(
         of id: TopicPartition,
         group: UInt64,
@@ -31,7 +32,7 @@ extension PartitionShard {
         return await search.run(query, isReadCommitted: isReadCommitted)
     }
 
-    /// Where an epoch ended; a consumer goes back to there.
+    /// The end offset of a leader epoch, to which a consumer rewinds after a truncation.
     package func endOffset(
         of id: TopicPartition,
         group: UInt64,
@@ -44,7 +45,7 @@ extension PartitionShard {
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return (error, -1, -1)
         }
-        // Others may lead by now, and have what this one lacks.
+        // Another replica may have become leader, and have records that this one lacks.
         guard await partition.confirmsLead() else { return (.notLeaderOrFollower, -1, -1) }
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return (error, -1, -1)
@@ -55,9 +56,10 @@ extension PartitionShard {
             current: LeaderEpoch(partition.leaderEpoch ?? -1),
             logEnd: partition.log.logEndOffset
         )
-        // An epoch before all of ours is a source's, and may have lasted until the mirror's end.
-        // Epoch 0 is no Raft term, but kafka-go and sarama commit offsets with it. Had it ended at
-        // the log's start, the next consumer would see a truncation and read everything again.
+        // An epoch before all of this log's epochs belongs to a mirror's source, and may have
+        // lasted until the mirror's end. Epoch 0 is not a Raft term, but kafka-go and sarama commit
+        // offsets with it. If it ended at the log start, the next consumer would see a truncation
+        // and read everything again.
         let foreignEnd = partition.rules.endOfForeignEpoch
         if foreignEnd != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
             LeaderEpoch(epoch) < epochs.entries.first?.epoch ?? .none

@@ -39,7 +39,8 @@ final class PartitionReader {
         return outcome
     }
 
-    /// Sends the consumer to a nearer replica, or back to where its log diverges, if either applies.
+    /// Redirects the consumer to a nearer replica, or reports where its log diverges, if either
+    /// applies.
     func redirect(
         _ item: ReadItem,
         of partition: Partition,
@@ -61,9 +62,9 @@ final class PartitionReader {
         }
     }
 
-    /// Reads what is in memory or in the cache of the object store.
+    /// Reads records from memory or from the object store's cache.
     ///
-    /// - Returns: The read that it has started if the records are in segments.
+    /// - Returns: The segment read that was started, if the records are in segments.
     func readRecords(
         _ partition: Partition,
         _ item: ReadItem,
@@ -121,7 +122,10 @@ final class PartitionReader {
         return fetch
     }
 
-    /// - Returns: Where to read on, if the segment had only gaps, or was replaced or dropped meanwhile.
+    /// Waits for a segment read and stores its result in `outcome`.
+    ///
+    /// - Returns: Where to continue, if the segment had only gaps, or was replaced or dropped
+    ///   meanwhile.
     func finish(
         _ fetch: SegmentFetch,
         _ partition: Partition,
@@ -150,7 +154,7 @@ final class PartitionReader {
         return nil
     }
 
-    /// Checks for memory, reads and counts without a suspension, so that no other read comes between.
+    /// Checks the budget, reads and charges without suspending, so that no other read interleaves.
     ///
     /// - Returns: The read to perform if the records are in segments.
     private func readFromMemory(
@@ -191,15 +195,16 @@ final class PartitionReader {
         return nil
     }
 
-    /// Why segments could not be read; what cannot be read here another replica may have, and it is to
-    /// lead.
+    /// Handles a failed segment read and returns the client's error.
+    ///
+    /// Another replica may have the unreadable records, and should become leader.
     func cannotRead(
         _ partition: Partition,
         from offset: Offset,
         _ error: any Error
     ) -> ErrorCode {
         guard !partition.isRemoved else { return .notLeaderOrFollower }
-        // Retention was faster.
+        // Retention deleted the records during the read.
         guard offset >= partition.log.logStartOffset else { return partition.outOfRange }
         if let damage = error as? SegmentDamage {
             partition.report(damage)
@@ -218,7 +223,7 @@ final class PartitionReader {
         return .kafkaStorageError
     }
 
-    /// Names a follower on one of the nodes, if it keeps up.
+    /// Chooses a follower on one of `nodes` as the preferred read replica, if it is caught up.
     private func preferReplica(
         of partition: Partition,
         on nodes: [Int32],

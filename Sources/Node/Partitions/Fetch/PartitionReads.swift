@@ -12,19 +12,19 @@ package struct ReadItem: Sendable {
     package let mode: ReadMode
     var currentLeaderEpoch: Int32 = -1
     var lastFetchedEpoch: Int32 = -1
-    /// The consumer knows that it may read from a follower (KIP-392).
+    /// Whether the consumer supports fetching from a follower (KIP-392).
     var mayFollow = false
-    /// The nodes from which the consumer would rather read than from this one.
+    /// The nodes that are nearer to the consumer than this one.
     var nearNodes: [Int32] = []
     /// Reads end at the last stable offset, and name the aborted transactions.
     var isReadCommitted = false
-    /// Whether the fetch is about to wait for what this read does not find.
+    /// Whether the fetch will wait if this read finds too little.
     var waits = false
-    /// Records from segments come in memory of their own, and never as a region of a file.
+    /// Whether records from segments are copied into memory, rather than returned as a file region.
     package var copies = false
-    /// The node's own work may read a kept partition; to a client it does not exist.
+    /// Whether a kept partition may be read; true only for the node's own work, never for clients.
     package var includesKept = false
-    /// The log begins at its physical start, for a reader that keeps hidden records too.
+    /// Whether the read starts at the physical log start, and so includes hidden records.
     package var includesHidden = false
 
     package init(
@@ -52,7 +52,7 @@ package struct ReadItem: Sendable {
     }
 }
 
-/// What a read found.
+/// The result of reading one partition.
 package struct ReadOutcome: Sendable {
     package var error: ErrorCode
     package var highWatermark: Int64 = -1
@@ -60,17 +60,20 @@ package struct ReadOutcome: Sendable {
     package var logStartOffset: Int64 = -1
     package var diverging: (epoch: Int32, endOffset: Int64)?
     package var records = ByteRope()
-    /// Those that overlap the records of a `read_committed` read.
+    /// The aborted transactions that overlap the records of a `read_committed` read.
     package var aborted: [AbortedTransaction] = []
-    /// There is no use in waiting for more, as it ended at a limit; nor are segments read twice for it.
+    /// Whether the fetch should not wait for more, because the read reached a limit or would read
+    /// segments again.
     package var isFinal = false
-    /// The records are one gap batch: the log has no record from the offset on, for now.
+    /// Whether the records are a single gap batch, because the log has no record from the offset on
+    /// yet.
     package private(set) var isGap = false
-    /// Who leads instead, where the client came to the wrong node.
+    /// The current leader, if the client asked the wrong node.
     package var leader: KnownLeader?
-    /// Where the client should rather read; then there are no records.
+    /// The replica from which the client should read instead; then there are no records.
     package var preferredReplica: Int32?
-    /// A near replica does not keep up; once it does, the client is sent there without a change here.
+    /// Whether a nearer replica lags; once it catches up, the client is redirected although the
+    /// partition has not changed.
     package var awaitsNearReplica = false
     /// Why nothing was read although there are records.
     package var omission: Omission?
@@ -78,18 +81,18 @@ package struct ReadOutcome: Sendable {
     package var download: DownloadCompletion?
     /// The partition's ``PartitionFetches/changeCount`` before the read.
     package var changeCount = 0
-    /// Where the records count once they are sent, and how many offsets they span.
+    /// The counters to update once the records are sent, and the number of offsets that they span.
     package private(set) var source: (traffic: PartitionTraffic, offsets: Int64)?
 
     package enum Omission: Equatable, Sendable {
-        /// How much to read depends on the partitions before it; it expects at most so many bytes.
+        /// The read's size depends on the earlier partitions; `bytes` is the most that it expects.
         case deferred(bytes: Int)
         case noMemory
     }
 
     package init(error: ErrorCode) { self.error = error }
 
-    /// What counts towards the bytes that a fetch waits for.
+    /// The bytes that count towards the fetch's minimum size.
     package var recordBytes: Int { isGap ? 0 : records.count }
 
     mutating func setRecords(
@@ -114,7 +117,7 @@ package struct ReadOutcome: Sendable {
             log.reportedStartOffset(includesHidden: item.includesHidden).rawValue
     }
 
-    /// Whether there is something in it beside records.
+    /// Whether there is an error, a divergence or a redirect to report.
     package var mustBeReported: Bool {
         error != .none || diverging != nil || preferredReplica != nil
     }
@@ -122,15 +125,17 @@ package struct ReadOutcome: Sendable {
 
 /// How much of a partition is read.
 package enum ReadMode: Sendable {
-    /// Before the other partitions are known: only from memory, and only if all that its own limit
-    /// allows keeps the whole fetch within so many bytes. Otherwise it is deferred.
+    /// Reads before the other partitions' sizes are known.
+    ///
+    /// It reads only from memory, and only if all that the partition's own limit allows keeps the
+    /// whole fetch within `bytes`. Otherwise the read is deferred.
     case ahead(bytes: Int)
-    /// The partitions before it are read, and have left this space.
+    /// Reads after the earlier partitions, into the space that they have left.
     case inOrder(ResponseSpace)
-    /// Beside the reads of partitions before it, with so many bytes set aside for it.
+    /// Reads concurrently with earlier partitions, with `bytes` reserved for this one.
     case overlapping(bytes: Int)
 
-    /// `nil` while it is not known.
+    /// The space for this read; `nil` while it is unknown.
     var space: ResponseSpace? {
         switch self {
         case .ahead: nil
@@ -140,7 +145,7 @@ package enum ReadMode: Sendable {
     }
 }
 
-/// What is left of a fetch response as its partitions are served in order (KIP-74).
+/// The space that remains in a fetch response as its partitions are served in order (KIP-74).
 package struct ResponseSpace: Sendable {
     package private(set) var bytes: Int
     /// The first partition with records gets one batch whatever the limits.
@@ -172,10 +177,10 @@ extension PartitionLog {
 }
 
 extension PartitionShard {
-    /// Reads partitions, and replaces `outcomes` by one for each; reads of segments overlap.
+    /// Reads partitions, and replaces `outcomes` with one outcome per item; segment reads overlap.
     ///
-    /// The usual read, from memory, calls nothing asynchronous: for a task of another loop each such
-    /// call would cost a round of this loop.
+    /// The usual read, from memory, makes no async call, because for a task of another loop each
+    /// such call would cost a turn of this loop.
     package func read(
         _ items: [ReadItem],
         charging charge: RecordsCharge? = nil,
@@ -204,7 +209,7 @@ extension PartitionShard {
             }
             let item = items[index]
             let partition = partition(ofGroup: item.groupID)
-            // An outcome is made in its place: a copy costs ten retains and releases.
+            // The outcome is built in place, because a copy costs ten retains and releases.
             if index == outcomes.count {
                 outcomes.append(reader.beginRead(item, of: partition))
             } else {
@@ -224,9 +229,9 @@ extension PartitionShard {
             let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
             let isAhead = item.offset > outcomes[index].highWatermark || isEpochUnknown
             if isAhead, partition.leaderEpoch != nil {
-                // Whoever asks may have read more than is here: from another that leads by now,
-                // of which this one has not heard. To be told that the offset is out of range
-                // would cost that consumer its place.
+                // The consumer may have read beyond this log, from a newer leader that this replica
+                // does not know of. An out-of-range error would make the consumer reset its
+                // position.
                 guard await partition.confirmsLead() else {
                     outcomes[index] = ReadOutcome(error: .notLeaderOrFollower)
                     continue

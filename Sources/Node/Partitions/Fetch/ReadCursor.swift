@@ -1,14 +1,15 @@
 import KafkaProtocol
 import LogStorage
 
-/// How far a read has come in its search for the first record at or after a consumer's offset.
+/// The position of a read in its search for the first record at or after a consumer's offset.
 ///
-/// Some clients cannot pass a response that has only a gap batch, so a read goes on over gaps: from
-/// the bucket to the segments, from one segment to the next, and to memory (decision 31).
+/// Some clients cannot advance past a response that has only a gap batch, so a read continues over
+/// gaps: from the bucket to the segments, from one segment to the next, and to memory (decision
+/// 31).
 struct ReadCursor {
     /// Enough for 2,048 segments or half a million gap batches; compaction merges both long before.
     private static let maxCost = 32 << 20
-    /// What opening a segment counts as, in bytes.
+    /// The cost of opening a segment, in bytes.
     private static let segmentCost = 16 << 10
 
     /// No record lies between the consumer's offset and this one.
@@ -17,7 +18,7 @@ struct ReadCursor {
 
     init(at offset: Int64) { self.offset = Offset(offset) }
 
-    /// Moves past what was found at ``offset`` if that is a gap, and more may follow before `end`.
+    /// Advances past `found` if it is a gap and more may follow before `end`.
     ///
     /// - Returns: False if the search ends with `found`.
     mutating func skip(_ found: ReadBatches, in segment: Segment? = nil, before end: Int64) -> Bool

@@ -19,9 +19,9 @@ package struct RemoteLogReader: Sendable {
     let logger: Logger
     let limiter: LogLimiter
 
-    /// Reads what the cache has of records that are only in the bucket; it never waits for the store.
+    /// Reads bucket-only records from the cache; it never waits for the object store.
     ///
-    /// - Returns: `nil` if there is nothing now; then `outcome` says why.
+    /// - Returns: `nil` if no records are available yet; then `outcome` has the reason.
     func read(
         _ partition: Partition,
         _ item: ReadItem,
@@ -62,7 +62,8 @@ package struct RemoteLogReader: Sendable {
         return nil
     }
 
-    /// A search among the records that are only in the bucket, from one of them on, and where they end.
+    /// Creates a timestamp search over the bucket-only records from `offset` on, and returns their
+    /// end offset.
     func lookup(
         in log: PartitionLog,
         from offset: Offset,
@@ -98,8 +99,9 @@ package struct RemoteLogReader: Sendable {
 
     /// Reports a failed read of the bucket, and returns the client's error, which is retriable.
     ///
-    /// A replica that lags may name an object that was rightly collected, so only a leader reports a
-    /// missing one, after it has confirmed its leadership. The response does not wait for that.
+    /// A lagging replica may refer to an object that was correctly collected. So only a leader
+    /// reports a missing object, after confirming its leadership. The response does not wait for
+    /// the confirmation.
     package func cannotRead(_ partition: Partition, _ error: ObjectStoreError) -> ErrorCode {
         CoverageMark.remoteReadFailed.hit()
         guard !partition.isRemoved else { return .notLeaderOrFollower }

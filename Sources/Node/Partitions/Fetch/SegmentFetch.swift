@@ -9,11 +9,13 @@ final class SegmentFetch: @unchecked Sendable {
     typealias Found = Result<ReadBatches, any Error>
 
     let cold: ColdRead
-    /// Where it begins.
+    /// The position at which the read begins.
     let cursor: ReadCursor
-    /// As of the segment that is read: compaction or retention may remove entries meanwhile.
+    /// The aborted transactions when the read began; compaction or retention may remove entries
+    /// meanwhile.
     let aborted: AbortedIndex?
-    /// Counted ahead, or all reads that wait for the disk would find the same memory free.
+    /// Charged in advance; otherwise all reads that wait for the disk would count on the same free
+    /// memory.
     let chargedBytes: Int
     private let done = Signal()
     private var found: Found?

@@ -2,24 +2,24 @@ import Bytes
 import NodeCore
 import Platform
 
-/// What the fetches of one connection ask of one shard: to read, and to watch what was read.
+/// The reads and watches that one connection's fetches request from one shard.
 ///
-/// Its arrays keep their memory from one fetch to the next.
+/// Its arrays keep their capacity from one fetch to the next.
 package final class ShardFetch: @unchecked Sendable {
     // Unchecked: it belongs to the shard's loop during `perform`, and to the connection's otherwise.
 
     /// Whether the watches that come with the reads are set.
     package enum Watching: Sendable {
         case never
-        /// Unless the outcomes end the fetch.
+        /// Sets the watches unless the outcomes complete the fetch.
         case unlessEnough(minBytes: Int)
         case always
     }
 
-    /// What comes back with an outcome.
+    /// Identifies the read that an outcome belongs to.
     package struct Tag {
         package let place: Int
-        /// When it comes back, `nil` unless it was set.
+        /// After the read, `nil` unless the watch was set.
         package fileprivate(set) var watch: PartitionWatch?
     }
 
@@ -72,7 +72,8 @@ package final class ShardFetch: @unchecked Sendable {
         }
     }
 
-    /// Hands the outcomes over and keeps no records, so that dropping them there frees them.
+    /// Hands over the outcomes and keeps no reference to their records, so that the caller can free
+    /// them.
     package func drain(_ body: (Tag, inout ReadOutcome) -> Void) {
         for index in outcomes.indices {
             // A batch that is larger than expected may still be within the limits.
@@ -106,7 +107,8 @@ package final class ShardFetch: @unchecked Sendable {
 }
 
 extension Array {
-    /// Keeps the memory only of a short array: an idle connection's is not counted anywhere.
+    /// Empties the array, and keeps only a small capacity, since an idle connection's memory is not
+    /// charged.
     @inlinable
     package mutating func emptyForNextFetch() {
         if capacity > 64 { self = [] } else if !isEmpty { removeAll(keepingCapacity: true) }

@@ -3,7 +3,7 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// The offsets that a fetch response reports of a partition.
+/// The offsets that a fetch response reports for a partition.
 package struct ReportedOffsets: Sendable, Equatable {
     package let highWatermark: Int64
     package let lastStableOffset: Int64
@@ -22,14 +22,14 @@ package struct SkippedRead: Sendable {
     private let watch: PartitionWatch
     private let sent: ReportedOffsets?
 
-    /// `sent`: what the client believes.
+    /// `sent` is the offsets that the client last received.
     package init(_ item: ReadItem, watch: PartitionWatch, sent: ReportedOffsets?) {
         self.item = item
         self.watch = watch
         self.sent = sent
     }
 
-    /// Hits `changeNotFetched` for each read that has news while its watch is still set.
+    /// Hits `changeNotFetched` for each read that finds a change while its watch is still set.
     package static func check(
         _ reads: [SkippedRead],
         for list: ChangedPartitions,
@@ -50,7 +50,8 @@ package struct SkippedRead: Sendable {
         guard let partition = shard.partition(ofGroup: item.groupID),
             partition.fetches.has(watch, for: list)
         else { return false }
-        // Behind an open transaction the read would ask for a lease, for records that it cannot have.
+        // Behind an open transaction, the read would request a lease for records that it cannot
+        // return.
         if partition.usesCompaction, let sent, item.offset < sent.highWatermark,
             sent.lastStableOffset == partition.log.lastStableOffset.rawValue
         {

@@ -1,12 +1,12 @@
 import Platform
 import RaftRuntime
 
-/// The first campaigns of groups that are founded here, on one loop.
+/// Batches the first elections of the Raft groups that are created on one loop.
 ///
-/// A group that is made alone campaigns at once. Of those made one after another, as by an
-/// application that makes its topics, what comes within the rest after a campaign goes with the
-/// next: their votes share the writes of every node's log, and the next topic waits for fewer of
-/// these.
+/// A single new group campaigns at once. When groups are created in quick succession, as by an
+/// application that creates its topics, those that arrive in the pause after a campaign join the
+/// next one. Their votes then share WAL writes on every node, and the next topic waits for fewer
+/// writes.
 final class FirstCampaigns {
     private static let rest = Int64.milliseconds(20)
 
@@ -29,7 +29,8 @@ final class FirstCampaigns {
         _ = loop.schedule(after: Self.rest) { [weak self] in self?.campaign() }
     }
 
-    /// Tries again while the other founders may not have started yet; another may lead by then.
+    /// Campaigns, and retries until there is a leader, since the other initial voters may not have
+    /// started yet.
     private func campaign(_ replica: PartitionReplica, after delay: Int64 = 0) {
         guard replica.info.leader == nil else { return }
         replica.campaign(asksFirst: delay > 0)

@@ -9,11 +9,11 @@ import WriteAheadLog
 struct OpenedPartition: Sendable {
     let directory: ClaimedDirectory
     let log: PartitionLog
-    /// Has replayed the segments, for a partition with a ``ReplicatedState``.
+    /// The loader that has replayed the segments, for a partition with a ``ReplicatedState``.
     var loader: (any StateLoader)?
 }
 
-/// Opens a partition's directory on the workers, and moves what cannot be used to the quarantine.
+/// Opens a partition's directory on the workers, and moves unusable files to the quarantine.
 ///
 /// | the directory has | with other replicas | without |
 /// |---|---|---|
@@ -24,7 +24,7 @@ struct OpenedPartition: Sendable {
 /// | a deleted topic's id, and the replica is new | deleted | deleted |
 /// | any other topic's id, and the replica is new | quarantined | quarantined |
 ///
-/// The log that follows a quarantine is empty. The WAL or a leader refills it.
+/// After a quarantine the log is empty. The WAL or a leader refills it.
 struct PartitionOpener: Sendable {
     /// Which ``Leftovers`` the Raft log explains.
     enum Explained {
@@ -35,7 +35,7 @@ struct PartitionOpener: Sendable {
 
     /// How often a log is read again after a read error, a second apart.
     ///
-    /// The error may pass, and the copy may be needed for a majority.
+    /// The error may be transient, and this replica may be needed for a majority.
     static let readRetries = 15
 
     let loop: EventLoop
@@ -43,7 +43,7 @@ struct PartitionOpener: Sendable {
     let environment: ShardEnvironment
     let cache: TailCache
     let remoteStorage: (any RemoteStorage)?
-    /// Whether another replica has all that this one has committed.
+    /// Whether another replica has everything that this one has committed.
     let hasPeers: Bool
 
     var isInternal: Bool { InternalTopic(rawValue: start.id.topic) != nil }
@@ -61,7 +61,7 @@ struct PartitionOpener: Sendable {
             }
             return try await read()
         } catch let foreign as ForeignDirectory where start.recovered == nil {
-            // Without the earlier WAL, a replica that is not new looks as if it were.
+            // If the earlier WAL was lost, an existing replica looks like a new one.
             guard case .topic(let owner) = foreign.owner, let topicID = KafkaUUID(owner),
                 start.deletedTopics.contains(topicID), !environment.wal.isNew
             else {
@@ -115,7 +115,8 @@ struct PartitionOpener: Sendable {
             }
         let entry: String? = try await onWriter { [place, quarantine = environment.quarantine] in
             for path in deleted { try place.files.removeTree(path) }
-            // Another topic's id must not return beside this one's checkpoint.
+            // Sync, so that a crash cannot bring back another topic's id next to this topic's
+            // checkpoint.
             try place.files.syncDirectory(place.path)
             return kept.isEmpty ? nil : try quarantine.move(kept)
         }

@@ -8,29 +8,29 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// How a replica begins of which nothing is remembered.
+/// How a replica starts when the node has no stored state for it.
 package typealias PartitionBeginning = MetadataImage.Partition.Beginning
 
-/// Reconciles a partition's directory with what the WAL has of its group; runs on the shard's loop.
+/// Reconciles a partition's directory with its group's state in the WAL; runs on the shard's loop.
 struct PartitionRecovery: Sendable {
     let loop: EventLoop
     let environment: ShardEnvironment
     let manager: RaftReplicaManager
 
-    /// The partition's log, and the Raft log to start it with.
+    /// Returns the partition's log, and the Raft log to start it with.
     ///
-    /// | the WAL has | the directory has | it starts |
+    /// | the WAL has | the directory has | the replica starts |
     /// |---|---|---|
-    /// | nothing | nothing | as a founder or joiner |
+    /// | nothing | nothing | as an initial voter or an added replica |
     /// | nothing, and damage | | alone in its group: not at all; else abstaining, above every lost term |
     /// | nothing | data, also damaged | alone in its group: with the data; else abstaining, until it is added anew |
-    /// | the founders' base, and all it knows of | nothing | as the founder it was |
-    /// | a tombstone | nothing, or what was to be removed | as a joiner that knows its vote, and where its log ended |
-    /// | entries from beyond the data on, or none | less, and others have more | empty, and abstains; the directory is quarantined |
-    /// | entries from beyond the data on, and damage | less, and others have more | with the data, and abstains |
-    /// | entries from beyond the data on, or none | less, and nobody has more | not at all |
-    /// | references | not their batches, and others have them | with the entries before, and abstains |
-    /// | references | not their batches, and nobody has them | not at all |
+    /// | the initial voters' base, and all known entries | nothing | as the initial voter that it was |
+    /// | a tombstone | nothing, or files due for removal | as an added replica that knows its vote and its old log end |
+    /// | entries that start beyond the data, or none | less, and peers have more | empty and abstaining; the directory is quarantined |
+    /// | entries that start beyond the data, and damage | less, and peers have more | with the data, abstaining |
+    /// | entries that start beyond the data, or none | less, and no peer has more | not at all |
+    /// | references | not their batches, and peers have them | with the earlier entries, abstaining |
+    /// | references | not their batches, and no peer has them | not at all |
     /// | anything else | | where it stopped |
     func recover(
         _ start: PartitionStart,
@@ -48,7 +48,7 @@ struct PartitionRecovery: Sendable {
         let opened = try await opener.open()
         let log = opened.log
         if start.recovered == nil {
-            // They are left from a removal, unless the WAL that knew the replica is gone.
+            // The files remain from a removal, unless the WAL that knew the replica was lost.
             let explained: PartitionOpener.Explained =
                 environment.wal.isNew ? .nothing : .obsoleteAndUnflushed
             try await opener.clear(log, explained: explained)
@@ -57,7 +57,8 @@ struct PartitionRecovery: Sendable {
         let (wasInDoubt, firstIndex) = (storage.isInDoubt, storage.firstIndex)
         if try continues(storage, from: log) {
             let hasUnflushed = storage.lastIndex.rawValue > log.appliedRaftIndex
-            // After damage in the WAL it also starts from a checkpoint that the entries do not follow.
+            // After WAL damage, a replica may start from a checkpoint that its entries do not
+            // continue.
             let mayBeOld = wasInDoubt || firstIndex.rawValue > log.appliedRaftIndex + 1
             guard start.recovered != nil else { return (opened, storage) }
             let references = ReferenceRecovery(opener: opener, log: log, storage: storage)
@@ -71,7 +72,8 @@ struct PartitionRecovery: Sendable {
                         ? .nothing : hasUnflushed ? .obsoleteAndUnflushed : .obsolete
                 )
             }
-            // After all that may fail: another attempt must find the references again.
+            // This follows every step that can fail, because a retry must find the references
+            // again.
             storage.loadStoredEntries(outcome.payloads)
             return (opened, storage)
         }
@@ -80,7 +82,8 @@ struct PartitionRecovery: Sendable {
             + " \(log.appliedRaftIndex), and the write-ahead log has \(storage.firstIndex) to"
             + " \(storage.lastIndex) and knows \(storage.hardState.commit) as committed"
         guard opener.hasPeers else { throw opener.refusal(because: finding) }
-        // The files go first: after a crash in between, the entries are found missing again.
+        // Move the files first, so that a restart after a crash here detects the missing entries
+        // again.
         let empty = try await opener.startOver(because: finding)
         storage.startOverWithoutState()
         try storage.finishRecovery(applied: .zero, term: .zero)
@@ -90,7 +93,8 @@ struct PartitionRecovery: Sendable {
     private func takeLoss(_ loss: ReferenceRecovery.Loss, _ found: ReferenceRecovery) async throws {
         let opener = found.opener
         guard opener.hasPeers else { throw opener.refusal(because: loss.finding) }
-        // The files go first: after a crash in between, the entries are found missing again.
+        // Move the files first, so that a restart after a crash here detects the missing entries
+        // again.
         try await opener.clear(found.log, explained: .nothing)
         found.storage.loseEntries(from: loss.index)
         environment.log.error(
@@ -99,7 +103,10 @@ struct PartitionRecovery: Sendable {
         )
     }
 
-    /// A founder that the WAL does not know would start as if it had promised nothing.
+    /// Whether peers can refill the replica.
+    ///
+    /// False for an initial voter that the WAL does not know, which would start without its earlier
+    /// votes and acknowledgements.
     private func hasPeers(_ start: PartitionStart) -> Bool {
         if let recovered = start.recovered {
             return recovered.hasOtherVoters(than: manager.replicaID)
@@ -121,7 +128,7 @@ struct PartitionRecovery: Sendable {
 
     /// Ends the Raft log's recovery; false if entries are missing between it and the segments.
     private func continues(_ storage: WALRaftStorage, from log: PartitionLog) throws -> Bool {
-        // Before an older checkpoint's membership could replace the one that the WAL knows.
+        // Check this before an older checkpoint's membership can replace the one in the WAL.
         if storage.leavesAllToStateMachine, storage.hardState.commit.rawValue > log.appliedRaftIndex
         {
             return false
@@ -135,7 +142,8 @@ struct PartitionRecovery: Sendable {
                 term: LeaderEpoch(base.term)
             )
         }
-        // The WAL may not know of it: a snapshot may have taken the log's place, or damage a change.
+        // The WAL may lack this membership: a snapshot may have replaced the log, or damage may
+        // have destroyed a change.
         let membership =
             log.membership.isEmpty ? nil : try MembershipCoding.decoded(log.membership)
         do {
@@ -166,7 +174,7 @@ struct PartitionRecovery: Sendable {
                 storage.letPendingRest()
                 return storage
             }
-            // Nobody else has a say: what the segments hold is all there is.
+            // This is the only voter, so its segments hold all the data that exists.
             if membership.voters == [own] {
                 return WALRaftStorage(group: group, membership: membership)
             }

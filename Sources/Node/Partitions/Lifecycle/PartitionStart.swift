@@ -4,7 +4,7 @@ import KafkaProtocol
 import NodeCore
 import Raft
 
-/// What is needed to start a partition.
+/// The parameters for starting a partition's replica.
 package struct PartitionStart: Sendable {
     let id: TopicPartition
     /// See ``Partition/directory``.
@@ -12,18 +12,21 @@ package struct PartitionStart: Sendable {
     let topicID: KafkaUUID
     let groupID: UInt64
     let configuration: EffectiveTopicConfiguration
-    /// How the replica begins where nothing is remembered of it.
+    /// How the replica starts if the node has no stored state for it.
     let beginning: PartitionBeginning
-    /// A founder begins above this term: it may have voted there on a disk that is gone, or clients
-    /// may know it from an earlier topic of the name.
+    /// An initial voter starts above this term.
+    ///
+    /// It may have voted in the term on a lost disk, or clients may know the term from an earlier
+    /// topic of the same name.
     package var votedUpTo = Term.zero
-    /// Earlier topics of the name had no higher leader epoch.
+    /// The highest leader epoch that an earlier topic of the same name can have had.
     package var epochFloor: Int32 = 0
-    /// What the WAL remembered of the group.
+    /// The group's state as recovered from the WAL.
     var recovered: RecoveredGroup?
     /// Set if the data directory is an old copy.
     package var abstention: RollbackAbstention?
-    /// Topics whose deletion is committed; a directory of any other is not deleted for this one.
+    /// The topics whose deletion is committed; only their directories may be deleted to make way
+    /// for this partition.
     var deletedTopics: [KafkaUUID] = []
     /// For an internal topic: loaded from the segments before the replica campaigns.
     package var state: (any ReplicatedState)?

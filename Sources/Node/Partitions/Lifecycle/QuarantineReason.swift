@@ -5,13 +5,15 @@ import Platform
 
 /// Why a replica's directory is quarantined, and how the operator learns of it.
 package enum QuarantineReason: Sendable {
-    /// It cannot be opened, and the replica is refilled.
+    /// The directory cannot be opened, and the replica is refilled.
     case unusable(String, group: UInt64)
-    /// The metadata neither names it nor records its removal.
+    /// The metadata neither names the directory nor records its removal.
     case unknown
-    /// The election of a survivor left it out; it may hold the only copy of acknowledged records.
+    /// The election of a survivor excluded this replica, which may hold the only copy of
+    /// acknowledged records.
     case stale
-    /// The cluster's history has forked from it. Its files also stay in place, and health turns red.
+    /// The cluster's history has forked from this replica's; its files also stay in place, and
+    /// health turns red.
     case contradicted(String)
 
     /// `entry` is `nil` if there were no files.

@@ -27,10 +27,10 @@ struct ReferenceRecovery: Sendable {
     /// Its recovery is finished, so it has only the entries after the checkpoint.
     let storage: WALRaftStorage
 
-    /// Gives the intact batches back to the log, which takes their files out of its leftovers.
+    /// Returns the intact batches to the log, which removes their files from its leftovers.
     ///
-    /// - Parameter cutsRest: Whether bytes without a reference were surely never acknowledged.
-    /// - Returns: The intact batches, and what is lost.
+    /// - Parameter cutsRest: Whether bytes without a reference were certainly never acknowledged.
+    /// - Returns: The intact batches, and the first lost entry.
     /// - Throws: `FileError` if a later attempt may succeed.
     func run(cutsRest: Bool) async throws -> Outcome {
         let entries = storage.storedEntries
@@ -42,7 +42,8 @@ struct ReferenceRecovery: Sendable {
             now: opener.environment.clusterClock.now
         )
         guard !entries.isEmpty else {
-            // Nothing acknowledged depends on it, and an unreadable segment is left to its repair.
+            // No acknowledged record depends on this scan, and repair handles an unreadable
+            // segment.
             _ = try? await perform(scan)
             return Outcome()
         }

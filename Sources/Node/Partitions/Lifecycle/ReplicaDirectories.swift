@@ -25,7 +25,7 @@ package struct ReplicaDirectories: Sendable {
         }
     }
 
-    /// Whether the election of a survivor left this node's copy out.
+    /// Whether the election of a survivor excluded this node's replica.
     package func isStale(_ id: TopicPartition) -> Bool {
         let partition = environment.published.current.partition(inDirectory: id)
         return partition?.assignment.isStale(on: environment.replicaID.node) == true
@@ -39,12 +39,12 @@ package struct ReplicaDirectories: Sendable {
             do throws(FileError) {
                 var entry: String?
                 switch reason {
-                // A replica that has begun since owns the directory.
+                // A replica that has started since then owns the directory.
                 case .stale where !isStale(id): break
                 case .stale, .unknown, .unusable: entry = try place.move(to: quarantine)
                 case .contradicted:
                     guard place.files.exists(place.path) else { break }
-                    // Each start finds the fork again.
+                    // Every restart detects the fork again, so reuse an existing quarantine entry.
                     entry = quarantine.entry(linking: place.path, filesEndingWith: ".log")
                     if entry == nil { entry = try quarantine.preserve([place.path]) }
                 }
@@ -97,12 +97,12 @@ package struct ReplicaDirectories: Sendable {
         await remove(id)
     }
 
-    /// Removes what there is of a topic's partition that was not started, or could not be.
+    /// Removes the files of a topic's partition that was not started or failed to start.
     package func removeUnstarted(_ id: TopicPartition, of topicID: KafkaUUID) async {
         if await !isAnothers(id, than: topicID) { await remove(id) }
     }
 
-    /// Whether the partition's directory is that of another topic of the name, or may be.
+    /// Whether the partition's directory belongs, or may belong, to another topic of the same name.
     package func isAnothers(_ id: TopicPartition, than topicID: KafkaUUID) async -> Bool {
         let directory = ClaimedDirectory(environment.directory(of: id), topicID: "\(topicID)")
         return await environment.segmentWriter.run { (try? directory.isAnothers()) ?? true }

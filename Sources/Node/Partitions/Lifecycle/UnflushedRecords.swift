@@ -5,11 +5,11 @@ import Platform
 import RaftRuntime
 import WriteAheadLog
 
-/// The batches that a stale replica has only in the WAL, where its tombstone will void them.
+/// The batches that a stale replica has only in the WAL, where its tombstone will invalidate them.
 ///
-/// After a crash a replica does not know which of them were acknowledged, so all are saved. They go
-/// into its directory, and with that into the quarantine: `<base offset>.unflushed`, laid out like a
-/// segment.
+/// After a crash a replica does not know which of them were acknowledged, so all are saved. They
+/// are written to `<base offset>.unflushed`, in segment format, and go to the quarantine with the
+/// replica's directory.
 package struct UnflushedRecords: Sendable {
     private static let fileBytes = 4 << 20
 

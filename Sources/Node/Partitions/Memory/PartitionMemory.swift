@@ -3,12 +3,13 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 
-/// Charges a replica's producers, aborted transactions and features to the node, and admits more.
+/// Charges a replica's producers, aborted transactions and feature state to the node, and decides
+/// whether more fit.
 struct PartitionMemory {
     /// An estimate: its entries in the table and in the last checkpoint, and its batches.
     private static let bytesPerProducer = 320
     private static let bytesPerAborted = MemoryLayout<AbortedTransaction>.stride
-    /// A partition may always have so many, so that one topic's clients cannot stop all others.
+    /// A partition may always have this many, so that one topic's clients cannot block all others.
     private static let guaranteedProducers = 16
     private static let guaranteedAborted = 256
 
@@ -34,6 +35,8 @@ struct PartitionMemory {
         self.states = states.map { $0.memory(in: memory).map { MemoryCharge(to: $0) } }
     }
 
+    /// Charges the log's producers and aborted transactions.
+    ///
     /// - Returns: Whether the log has fewer producers than before.
     @discardableResult
     func charge(for log: PartitionLog) -> Bool {

@@ -7,10 +7,11 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Has one loop's partitions forget idle producers while those take more than half of their share.
+/// Evicts idle producers from one loop's partitions while producers use more than half of their
+/// memory share.
 ///
-/// Each round halves the idle time that suffices, down to `producer.id.eviction.idle.ms`, so the
-/// longest idle go first.
+/// Each round halves the idle threshold, down to `producer.id.eviction.idle.ms`, so the longest
+/// idle producers go first.
 struct ProducerEvictor {
     /// The time that producers get to retry after an outage, during which they only seemed idle.
     private static let reconnectMilliseconds: Int64 = 30_000
@@ -35,9 +36,10 @@ struct ProducerEvictor {
         }
         let least = memory.evictionIdleMilliseconds
         idleMilliseconds = max(least, min(idleMilliseconds / 2, least * 16))
-        // A round visits every producer, and at the least idle time it finds few.
+        // A round visits every producer and finds few at the lowest threshold, so those rounds run
+        // less often.
         nextRound = now + .milliseconds(max(500, idleMilliseconds > least ? 0 : least / 60))
-        // Memory is short, so a doubtful system clock is no reason to wait: it does not move `clock`.
+        // Memory is short, so do not wait for a suspect system clock, which does not move `clock`.
         guard clock.measures(idleMilliseconds) else { return }
         let settled = now - .milliseconds(min(least, Self.reconnectMilliseconds))
         for partition in partitions.sorted(by: { $0.groupID < $1.groupID })
@@ -59,7 +61,8 @@ struct ProducerEvictor {
             guard (try? partition.replica.propose(RaftPayload(command))) != nil else { return }
             memory.evictedProducers.increment(by: eviction.producerIDs.count)
         } else if memory.producers.isFull {
-            // The leader has let its turn pass: it has more memory, or cannot evict at this level.
+            // The leader has not evicted them: it has more memory, or the feature level does not
+            // allow it.
             let count = log.producers.producers.count
             log.producers.expire(before: now - 2 * idleMilliseconds)
             memory.evictedProducers.increment(by: count - log.producers.producers.count)

@@ -2,7 +2,7 @@ import LogStorage
 import NodeCore
 import WriteAheadLog
 
-/// How far the batches that are not in segments yet limit one shard's writes.
+/// The write pressure on one shard from batches that are not yet in segments.
 struct ShardMemory: WritePressureSource {
     let cache: TailCache
     let budget: MemoryBudget

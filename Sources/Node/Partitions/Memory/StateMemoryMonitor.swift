@@ -2,7 +2,8 @@ import Coordinators
 import NodeCore
 import Platform
 
-/// Shows one share of the ``StateMemory`` in the metrics, and in health and log when it is short.
+/// Reports one share of the ``StateMemory`` in the metrics, and in health and the log when it runs
+/// low.
 package struct StateMemoryMonitor: Sendable {
     private static let interval = Int64.seconds(2)
 

@@ -4,13 +4,13 @@ import Platform
 
 /// Batches for one shard, from their hand-over until their results are known.
 ///
-/// It is filled on any loop, and confined to the shard's from its start until `done` is called.
-/// A closure that captures nothing else needs no allocation.
+/// A call is filled on any loop, and confined to the shard's loop from its start until `done` is
+/// called. A closure that captures only the call needs no allocation.
 package final class AppendCall: ProduceWait, @unchecked Sendable {
     // Unchecked: handed from loop to loop, and used by one at a time.
     package var shard: PartitionShard
     package var items: [AppendItem]
-    /// Tells its caller's calls apart.
+    /// Lets the caller distinguish its calls.
     package var tag = 0
     private(set) var point = AppendPoint.committed
     private(set) var verification: SharedVerification?
@@ -24,10 +24,10 @@ package final class AppendCall: ProduceWait, @unchecked Sendable {
         super.init(count: 0, deadline: 0)
     }
 
-    /// Appends the batches in their order, after those of earlier calls from the same loop.
+    /// Appends the batches in order, after those of earlier calls from the same loop.
     ///
-    /// Call it on the loop of its origin. There `done` is called once all batches are where `point`
-    /// says, maybe before this returns. After that the call can be filled and started again.
+    /// Call it on the origin loop. `done` is called on that loop once all batches have reached
+    /// `point`, possibly before this returns. The call can then be filled and started again.
     package func start(
         until point: AppendPoint,
         timeoutMilliseconds: Int32,

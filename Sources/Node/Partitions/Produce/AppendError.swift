@@ -14,7 +14,7 @@ package struct AppendError: Error {
     package init(proposing error: RaftError) {
         switch error {
         case .notLeader, .stopped, .unknownGroup: self.init(.notLeaderOrFollower)
-        // Retriable, and true: it did not get in before its time.
+        // Retriable, and accurate: the batch was not committed in time.
         case .overloaded, .outcomeUnknown, .timedOut: self.init(.requestTimedOut)
         case .tooLarge: self.init(.messageTooLarge)
         case .storageFailed, .logConflict, .snapshotFailed:

@@ -6,16 +6,16 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// Checks the records of produced batches, and hands them on in the order they came per partition.
+/// Checks the records of produced batches, and passes them on in arrival order per partition.
 ///
 /// Uncompressed and small compressed batches are checked at once, on the loop. Others go to a
 /// ``CodecWorker``, and later batches of their partition queue behind them. A partition has one job
-/// at the worker at a time, so that partitions take turns. The jobs that become due together, as
+/// at the worker at a time, so that partitions take turns. Jobs that become due together, such as
 /// those of one request, share one trip to the worker. Confined to the loop of its shard.
 final class BatchIntake: @unchecked Sendable {
     // Unchecked: confined to its loop; the worker gets copies of what it checks.
 
-    /// A batch whose records are not checked yet, and who waits for it.
+    /// A batch whose records are not checked yet, with the request that waits for it.
     struct Entry: @unchecked Sendable {
         // Unchecked: never leaves the loop.
         let item: AppendItem
@@ -45,9 +45,11 @@ final class BatchIntake: @unchecked Sendable {
     private let worker: CodecWorker
     private let schemas: (any SchemaValidating)?
     private let decoder = RecordDecoder(limit: inlineRecordBytes)
-    /// By Raft group; a partition has one exactly while it waits for the worker or the registry.
+    /// The backlogs by Raft group; a partition has one exactly while it waits for the worker or the
+    /// registry.
     private var backlogs: [UInt64: Backlog] = [:]
-    /// Those that go to the worker with the next trip, which is scheduled exactly while there are any.
+    /// The backlogs for the next trip to the worker; a trip is scheduled exactly while this is not
+    /// empty.
     private var due: [Backlog] = []
     private weak var shard: PartitionShard?
 
@@ -63,9 +65,10 @@ final class BatchIntake: @unchecked Sendable {
         self.shard = shard
     }
 
-    /// The outcome of the check, if it is known at once; otherwise the shard gets it later.
+    /// Checks a batch, and returns the outcome if it is known at once; otherwise the shard gets it
+    /// later.
     ///
-    /// `inlineBatches` is what is left of the request's ``inlineBatchesPerRequest``.
+    /// `inlineBatches` is the remainder of the request's ``inlineBatchesPerRequest``.
     func check(
         _ entry: Entry,
         for partition: Partition,
@@ -127,7 +130,8 @@ final class BatchIntake: @unchecked Sendable {
         return SchemaCheck(validator: schemas, validation: validation, topic: partition.id.topic)
     }
 
-    /// Checks the waiting batches again once this node knows what was registered before they came.
+    /// Checks the waiting batches again once this node has all schemas that were registered before
+    /// they arrived.
     private func catchUpWithRegistry(for backlog: Backlog) {
         let count = backlog.entries.count
         let groupID = backlog.partition.groupID
@@ -191,13 +195,14 @@ final class BatchIntake: @unchecked Sendable {
         } else {
             startJob(for: backlog)
         }
-        // Last, since a response may start the connection's next request.
+        // Release last, since a response may start the connection's next request.
         for entry in finished { entry.wait.release() }
     }
 }
 
 extension RecordRules {
-    /// What is appended must fit into one message to the other replicas, whatever is configured.
+    /// The limit on a batch whatever the configuration, since it must fit into one message to the
+    /// other replicas.
     package static let longestBatch = 64 << 20
 
     /// `now` is in milliseconds since 1970.
@@ -219,7 +224,7 @@ extension RecordRules {
 }
 
 extension Compressor {
-    /// `nil` where batches keep their producer's codec.
+    /// `nil` if batches keep their producer's codec.
     package init?(setting: TopicCompression) {
         switch setting {
         case .producer: return nil

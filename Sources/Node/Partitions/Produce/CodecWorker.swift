@@ -6,7 +6,7 @@ import Platform
 package final class CodecWorker: @unchecked Sendable {
     // Unchecked: `decoder` is used on the worker's thread only.
 
-    /// How much the batches of one request may still decompress to, on one worker.
+    /// The decompressed bytes that one request's batches may still use on one worker.
     final class Allowance: @unchecked Sendable {
         // Unchecked: used on the worker's thread only.
         static let bytesPerRequest = 2 * RecordDecoder.maxRecordBytes
@@ -18,7 +18,7 @@ package final class CodecWorker: @unchecked Sendable {
         case invalid(InvalidBatch)
         /// Invalid, unless this node is behind the schema registry.
         case unknownSchema(InvalidBatch)
-        /// The batch was not looked at.
+        /// The batch was not checked, because the request's allowance is used up.
         case allowanceSpent
     }
 
@@ -32,7 +32,7 @@ package final class CodecWorker: @unchecked Sendable {
         let schemas: SchemaCheck?
     }
 
-    /// The outcomes of the first of a job's batches, at least one.
+    /// The outcomes of a prefix of a job's batches; at least one.
     typealias JobResult = (groupID: UInt64, outcomes: [Outcome])
 
     /// Uncompressed bytes after which a job ends, so that other partitions get their turn.
@@ -43,8 +43,8 @@ package final class CodecWorker: @unchecked Sendable {
 
     package init(_ worker: Worker) { self.worker = worker }
 
-    /// How many a node has: one per loop, but their largest batches together fit into a quarter of
-    /// its memory.
+    /// The number of codec workers: one per loop, limited so that their largest batches together
+    /// fit into a quarter of the node's memory.
     package static func count(loops: Int, memoryBytes: Int) -> Int {
         max(1, min(loops, memoryBytes / 4 / RecordDecoder.maxRecordBytes))
     }
@@ -56,9 +56,10 @@ package final class CodecWorker: @unchecked Sendable {
         await worker.run { [self] in body(decoder) }
     }
 
-    /// Does the jobs in their order, and calls `done` on the worker's thread.
+    /// Runs the jobs in order, and calls `done` on the worker's thread.
     ///
-    /// Their results share one call, unless that would make them wait for more than ``bytesPerJob``.
+    /// Their results share one call, unless that would delay them by more than ``bytesPerJob`` of
+    /// work.
     func check(_ jobs: [Job], done: @escaping @Sendable ([JobResult]) -> Void) {
         worker.execute { [self] in
             var results: [JobResult] = []
@@ -84,7 +85,7 @@ package final class CodecWorker: @unchecked Sendable {
                 outcomes.append(.failure(.allowanceSpent))
                 continue
             }
-            // What a bad batch has cost is not known, and counts as the most.
+            // The cost of an invalid batch is unknown, so it counts as the maximum.
             var bytes = RecordDecoder.maxRecordBytes
             do throws(InvalidBatch) {
                 let checked = try job.rules.adapted(to: batch).check(batch, with: decoder)

@@ -7,7 +7,7 @@ import Platform
 import RaftRuntime
 import WriteAheadLog
 
-/// A batch on its way into a partition.
+/// A batch to append to a partition.
 package struct AppendItem: Sendable {
     let partition: TopicPartition
     let groupID: UInt64
@@ -16,15 +16,16 @@ package struct AppendItem: Sendable {
     var firstNewProducerID: Int64 = 0
     /// ``ProduceGate`` found space for it, so it is appended even if the WAL is at its limit by now.
     var isAdmitted = false
-    /// With it, the batch opens a transaction only after ``VerificationQueue`` has verified it.
+    /// If set, the batch opens a transaction only after ``VerificationQueue`` has verified it.
     var transaction: TransactionContext?
     /// Whether a marker has the epoch after its transaction's (KIP-890).
     var bumpsEpoch = false
     var isFromRegistry = false
     package var isFromDeadLetterWriter = false
-    /// With it, the batch is appended only at that offset, which counts uncommitted records too.
+    /// If set, the batch is appended only if the log, including uncommitted records, ends at this
+    /// offset.
     ///
-    /// If the log ends elsewhere, the result is `offsetOutOfRange`.
+    /// Otherwise the result is `offsetOutOfRange`.
     var expectedEnd: Int64?
 
     package init(
@@ -47,9 +48,10 @@ package struct AppendItem: Sendable {
 }
 
 extension PartitionShard {
-    /// Appends batches in their order; returns once all are where `point` says.
+    /// Appends batches in order, and returns once all have reached `point`.
     ///
-    /// `items` is evaluated in the synchronous step that appends them, so what it checks still holds.
+    /// `items` is evaluated in the synchronous step that appends them, so any condition that it
+    /// checks still holds.
     package func append(
         _ items: @autoclosure () -> [AppendItem],
         until point: AppendPoint = .committed,
@@ -63,7 +65,8 @@ extension PartitionShard {
         }
     }
 
-    /// Other batches may overtake one that waits for its transaction's verification.
+    /// Appends a call's batches; others may overtake a batch that waits for its transaction's
+    /// verification.
     func append(_ call: AppendCall) {
         call.arrival = (loop.clock.wallMilliseconds, environment.clusterClock.now)
         var inlineBatches = BatchIntake.inlineBatchesPerRequest
@@ -92,7 +95,7 @@ extension PartitionShard {
         call.release()
     }
 
-    /// Has a batch's records checked, and then appends it.
+    /// Checks a batch's records, and then appends it.
     func submit(_ entry: BatchIntake.Entry, to partition: Partition, _ inlineBatches: inout Int) {
         if entry.item.batch.holdsDeadLetters, !entry.item.isFromDeadLetterWriter {
             return entry.wait.settle(entry.slot, Self.writerOnly.result)
@@ -116,7 +119,8 @@ extension PartitionShard {
             partition.log.producers.refuse(entry.item.batch)
             entry.wait.settle(entry.slot, failure.result)
         }
-        // Its topic was deleted while it waited, and a marker may have found no transaction since.
+        // The topic was deleted while the batch waited, and a marker may since have found no open
+        // transaction.
         if partition.isKept, !entry.item.partition.isKept {
             return refuseForNow(AppendError(.notLeaderOrFollower))
         }
@@ -139,7 +143,7 @@ extension PartitionShard {
         {
             return entry.wait.settle(entry.slot, AppendResult(error: .offsetOutOfRange))
         }
-        // Who does not lead says so, and where to go: there may be room.
+        // A follower returns NOT_LEADER instead, since the leader may have free space.
         if partition.leaderEpoch != nil,
             let failure = partition.rules.appendRefusal
                 ?? refusal(by: partition, isMarker: batch.isControl, entry.item.isAdmitted)
@@ -168,7 +172,7 @@ extension PartitionShard {
         )
     }
 
-    /// Tells those who came to the wrong node where to go.
+    /// Adds the current leader to the results of batches that were sent to the wrong node.
     func addLeaders(to call: AppendCall) {
         for slot in call.items.indices where call.results[slot].error == .notLeaderOrFollower {
             let item = call.items[slot]
@@ -178,8 +182,8 @@ extension PartitionShard {
         }
     }
 
-    /// Why nothing may be appended now; what is appended must have room in the log and later in
-    /// segments.
+    /// The error that refuses an append now, if any; a batch needs free space in the WAL and later
+    /// in segments.
     package func refusal(
         by partition: Partition,
         isMarker: Bool,
@@ -226,7 +230,7 @@ extension PartitionShard {
         .requestTimedOut,
         "no memory is free for the recompressed batch"
     )
-    /// That passes, and some clients give a batch up for an error of the disk.
+    /// A timeout is retriable, whereas some clients treat a storage error as fatal.
     private static let overLimit = AppendError(
         .requestTimedOut,
         "the write-ahead log is at its limit"

@@ -4,19 +4,19 @@ import RaftRuntime
 import Synchronization
 import WriteAheadLog
 
-/// Slows produces down as the WAL nears its limit, and holds them while it is there.
+/// Slows produces down as the WAL nears its limit, and holds them while it is at the limit.
 ///
-/// It also holds them while a nearly full disk is being freed of what was kept for undo.
+/// It also holds them while data kept for undo is deleted from a nearly full disk.
 ///
-/// A produce passes the gate before it starts, and its connection reads nothing meanwhile, so the
-/// order of a connection's requests stays. The gate decides once: what it admits is not refused for
-/// the WAL's limit afterwards.
+/// A produce passes the gate before it starts, and its connection reads nothing meanwhile, so a
+/// connection's requests stay in order. The gate decides once: an admitted produce is not refused
+/// later for the WAL's limit.
 package final class ProduceGate: ProduceAdmitting {
     /// Bounds of a wait at the limit; between them the request's own timeout applies.
     static let waitLimits = ProduceWait.diskTimeout...Int64.seconds(120)
-    /// Without other nodes to send clients to, waiting is the best that a slow disk allows.
+    /// A standalone node cannot send clients elsewhere, so on a slow disk it is best to wait long.
     package static let standaloneStallTimeout = Int64.seconds(30)
-    /// How soon a waiting produce notices anything but a released file.
+    /// How soon a waiting produce notices any change other than a released WAL file.
     private static let checkInterval = Int64.milliseconds(250)
     private static let holdInterval = Int64.milliseconds(10)
 
@@ -25,7 +25,7 @@ package final class ProduceGate: ProduceAdmitting {
     private let budget: MemoryBudget
     private let stallTimeout: Int64
     private let pacer = Mutex(ProducePacer())
-    /// By the monotonic clock; 0 while produces are not held for free space.
+    /// The end of the hold for free space, on the monotonic clock; 0 while produces are not held.
     private let heldUntil = Atomic<Int64>(0)
     private let waits: LatencyHistogram
 
@@ -52,7 +52,8 @@ package final class ProduceGate: ProduceAdmitting {
         return admission != .pace && admission != .wait && heldUntil.load(ordering: .relaxed) == 0
     }
 
-    /// Has produces wait for free space, at most until a time of the monotonic clock; `nil` ends that.
+    /// Holds produces for free space, at most until `deadline` on the monotonic clock; `nil` ends
+    /// the hold.
     package func hold(until deadline: Int64?) {
         heldUntil.store(deadline ?? 0, ordering: .relaxed)
     }
@@ -99,10 +100,11 @@ package final class ProduceGate: ProduceAdmitting {
     }
 }
 
-/// Spaces the produces of all connections so that the WAL's free space lasts until the next release.
+/// Paces the produces of all connections so that the WAL's free space lasts until the next release.
 ///
-/// A produce that takes a hundredth of the free space costs a hundredth of the expected wait. The
-/// rate so falls as space shrinks and as the wait grows, without a step where pacing begins.
+/// A produce that takes a hundredth of the free space costs a hundredth of the expected wait. So
+/// the rate falls smoothly as space shrinks and as the wait grows, with no step where pacing
+/// begins.
 struct ProducePacer {
     static let maxDelay = Int64.seconds(1)
     /// Shorter delays are not worth a timer; they add up until they are.
@@ -111,9 +113,9 @@ struct ProducePacer {
     private var nextStart = Int64.min
     private var oldestFile: UInt64 = 0
 
-    /// Takes the next `cost` nanoseconds; returns how long to wait until they begin.
+    /// Reserves the next `cost` nanoseconds, and returns the delay until they begin.
     mutating func reserve(_ cost: Int64, oldestFile: UInt64, at now: Int64) -> Int64 {
-        // A release has woken all who held reservations.
+        // The release of a WAL file has woken every produce that held a reservation.
         if oldestFile > self.oldestFile { (self.oldestFile, nextStart) = (oldestFile, now) }
         let delay = min(max(nextStart, now) - now, Self.maxDelay)
         nextStart = now + delay + cost

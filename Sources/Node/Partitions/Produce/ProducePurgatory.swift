@@ -22,11 +22,12 @@ final class ProducePurgatory {
         let produce: Produce
     }
 
-    /// Wait for a majority; in offset order.
+    /// The produces that wait for a majority, in offset order.
     private var committing = Queue<Produce>()
-    /// Wait for this node's disk or a majority, whichever is first; in index order.
+    /// The produces that wait for this node's disk or a majority, whichever is first, in index
+    /// order.
     private var persisting = Queue<Indexed>()
-    /// Wait for more voters than a majority; in index order.
+    /// The produces that wait for more voters than a majority, in index order.
     private var replicating = Queue<Indexed>()
     /// No produce expires before this time.
     private var earliestDeadline = Int64.max

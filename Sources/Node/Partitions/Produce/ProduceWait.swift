@@ -4,8 +4,9 @@ import Platform
 
 /// A produce request waiting for its batches to be committed.
 ///
-/// Confined to the loop of the shard that appended them. One object a request and shard, however
-/// many partitions it has. It begins as held: ``release()`` it once all its batches are handed over.
+/// Confined to the loop of the shard that appended them. There is one object per request and shard,
+/// however many partitions it has. It starts with one hold: call ``release()`` once all its batches
+/// are handed over.
 package class ProduceWait {
     /// Added to the deadline of a batch that waits for this node's own disk and for no other replica.
     static let diskTimeout = Int64.seconds(5)
@@ -13,21 +14,22 @@ package class ProduceWait {
     package private(set) var results: [AppendResult] = []
     private var remaining = 1
     private(set) var deadline: Int64 = 0
-    /// When its shard took it, by the system's clock and by the cluster's; all its batches go by that.
+    /// The arrival time at the shard, on the system clock and the cluster clock; all its batches
+    /// use this time.
     var arrival: (system: Int64, cluster: Int64) = (0, 0)
     private var codecAllowance: CodecWorker.Allowance?
     private var charged: (bytes: Int, budget: MemoryBudget)?
 
     init(count: Int, deadline: Int64) { reset(count: count, deadline: deadline) }
 
-    /// Made on first use.
+    /// The request's decompression allowance, created on first use.
     final var allowance: CodecWorker.Allowance {
         let allowance = codecAllowance ?? CodecWorker.Allowance()
         codecAllowance = allowance
         return allowance
     }
 
-    /// Begins as held again, for another request.
+    /// Resets the wait for another request, again with one hold.
     final func reset(count: Int, deadline: Int64) {
         remaining = 1
         codecAllowance = nil
@@ -37,19 +39,19 @@ package class ProduceWait {
         for _ in 0..<count { results.append(AppendResult(error: .unknownServerError)) }
     }
 
-    /// Called once, when nothing is waited for any more.
+    /// Called once, when no batch or hold is outstanding.
     func completed() {}
 
-    /// The outcome of a batch that nobody has to wait for.
+    /// Sets the outcome of a batch that needs no waiting.
     final func settle(_ slot: Int, _ result: consuming AppendResult) { results[slot] = result }
 
-    /// The batch in `slot` is appended; `result` holds once it is committed.
+    /// Records that the batch in `slot` is appended; `result` applies once it is committed.
     final func expect(_ slot: Int, _ result: consuming AppendResult) {
         results[slot] = result
         remaining += 1
     }
 
-    /// One expected batch is committed, or will never be.
+    /// Records that an expected batch is committed, or has failed.
     final func finish(_ slot: Int, error: ErrorCode? = nil) {
         if let error { results[slot] = AppendResult(error: error) }
         release()
@@ -73,17 +75,17 @@ package class ProduceWait {
     }
 }
 
-/// What a produce waits for.
+/// The point at which a produce is acknowledged.
 package enum AppendPoint: Sendable {
-    /// This node's disk has the batch.
+    /// The batch is durable on this node.
     case written
-    /// A majority's disks have it.
+    /// The batch is durable on a majority.
     case committed
 }
 
-/// What became of one batch.
+/// The result of appending one batch.
 package struct AppendResult: Sendable {
-    /// Behind one reference, so that a success is copied without counting any.
+    /// The details are behind one reference, so that copying a success needs no reference counting.
     private final class Details: Sendable {
         let message: String?
         let rejectedRecords: [RejectedRecord]?
@@ -98,7 +100,7 @@ package struct AppendResult: Sendable {
     /// The broker's timestamp, where the topic uses it.
     package var logAppendTime: Int64 = -1
     package var logStartOffset: Int64 = -1
-    /// Who leads instead, where the client came to the wrong node.
+    /// The current leader, if the client asked the wrong node.
     package var leader: KnownLeader?
     private var details: Details?
 
