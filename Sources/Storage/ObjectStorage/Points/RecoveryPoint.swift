@@ -141,7 +141,14 @@ package struct RecoveryPoint: Sendable, Equatable {
         self = try Self.layout.decode(bytes)
     }
 
-    private static let layout = Layout(
+    private static let timeLayout = Int64.layout.require(
+        { (time: Int64) in time.magnitude < UInt64(1) << 62 },
+        else: { .invalidLength($0) }
+    )
+
+    private var storedTopics: [Topic] { topics + keptTopics }
+
+    private static let layout = Layout<Self>(
         { id, time, clusterID, nodeCount, highestEpoch, predecessors, topics, metadata in
             var point = Self(
                 id: id,
@@ -156,15 +163,12 @@ package struct RecoveryPoint: Sendable, Equatable {
             return point
         },
         fields: Field(\Self.id),
-        Field(
-            \Self.time,
-            as: .standard.require({ $0.magnitude < 1 << 62 }, else: { .invalidLength($0) })
-        ),
+        Field(\Self.time, as: timeLayout),
         Field(\Self.clusterID),
         Field(\Self.nodeCount, as: .uint32),
         Field(\Self.highestEpoch),
         Field(\Self.predecessors),
-        Field({ (point: Self) in point.topics + point.keptTopics }),
+        Field(\Self.storedTopics),
         Field(\Self.metadata)
     )
     .then(\.parts)
