@@ -589,3 +589,12 @@ def test_what_our_codec_makes_of_damage_python_can_read(pb, codec, name):
             getattr(pb, name).FromString(ours)
             read += 1
     assert read > 0
+
+
+def test_the_generated_swift_code_matches_the_schema(tmp_path):
+    subprocess.run([sys.executable, ROOT / "scripts/grpc-codegen", tmp_path], check=True)
+    expected, committed = (
+        {path.name: path.read_text() for path in folder.iterdir()}
+        for folder in (tmp_path, ROOT / "Sources/Raft/RaftGRPC/Generated")
+    )
+    assert committed == expected, "run scripts/grpc-codegen"

@@ -3,24 +3,6 @@ import Platform
 import ProtobufWire
 import Synchronization
 
-/// The request and the response of `ExchangeMembers`; the bytes are the node's own format.
-struct MemberExchange: ProtobufMessage, Sendable {
-    var payload = ByteSlice()
-
-    init() {}
-
-    init(_ payload: ByteSlice) { self.payload = payload }
-
-    func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) { sink.field(1, payload) }
-
-    mutating func decode(
-        _ field: ProtobufField,
-        _ budget: inout ProtobufBudget
-    ) throws(ProtobufError) {
-        if field.number == 1 { field.read(&payload) }
-    }
-}
-
 /// Calls `ExchangeMembers` at any address, each time on a new connection.
 package final class MemberClient: Sendable {
     private let files: CredentialFiles?
@@ -51,7 +33,8 @@ package final class MemberClient: Sendable {
         )
         defer { withExtendedLifetime(channel) {} }
         let response = PendingResponse<ByteSlice>()
-        channel.call(.exchangeMembers, MemberExchange(request).encoded(), within: .seconds(5)) {
+        let message = MemberExchange(payload: request).encoded()
+        channel.call(.exchangeMembers, message, within: .seconds(5)) {
             response.keep($0)
         }
         let bytes = try await response.value()

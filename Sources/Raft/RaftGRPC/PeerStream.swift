@@ -131,6 +131,7 @@ final class PeerStream: Sendable {
         } else if let call = openCall() {
             var header = header
             header.stamp = configuration.verifier?.stamp(for: peer) ?? ByteSlice()
+            // Concatenated, the header and the first frame decode as one request.
             send([StreamRequest(header: header).encoded()] + batch, on: call, isFirst: true)
         } else {
             state.withLock { stopSending(&$0) }
@@ -213,11 +214,6 @@ final class PeerStream: Sendable {
         events.dropped.add(dropped, ordering: .relaxed)
         events.peerIsUnreachable(peer)
     }
-}
-
-extension StreamRequest {
-    /// The start of a stream; put before a frame it makes one request with it.
-    init(header: CallHeader) { self.header = header }
 }
 
 extension RaftCallError {

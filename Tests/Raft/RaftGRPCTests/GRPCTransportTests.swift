@@ -295,7 +295,7 @@ import Testing
         append.groups = [
             GroupAppend(
                 route: request.route,
-                term: Term(2),
+                term: 2,
                 body: .append(Message.Append())
             )
         ]

@@ -14,6 +14,9 @@ protocol ProtobufMessage {
         _ field: ProtobufField,
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError)
+
+    /// Completes the message after its last field.
+    mutating func finishDecoding()
 }
 
 /// How many more repeated elements a message may have, at any depth.
@@ -34,14 +37,21 @@ struct ProtobufBudget {
 extension ProtobufMessage {
     init(protobuf bytes: ByteSlice) throws(ProtobufError) {
         var budget = ProtobufBudget()
+        try self.init(bytes, &budget)
+    }
+
+    init(_ bytes: ByteSlice, _ budget: inout ProtobufBudget) throws(ProtobufError) {
         self.init()
         try merge(bytes, &budget)
     }
+
+    mutating func finishDecoding() {}
 
     /// Takes the fields of `bytes` beside those it has: what a field given twice means.
     mutating func merge(_ bytes: ByteSlice, _ budget: inout ProtobufBudget) throws(ProtobufError) {
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() { try decode(field, &budget) }
+        finishDecoding()
     }
 
     func encoded() -> ByteRope {
@@ -62,6 +72,12 @@ extension ProtobufField {
         if case .varint(let value) = value { place = value }
     }
 
+    func read(_ place: inout UInt64?) {
+        var number = place ?? 0
+        read(&number)
+        place = number
+    }
+
     func read(_ place: inout UInt32) {
         if case .varint(let value) = value { place = UInt32(truncatingIfNeeded: value) }
     }
@@ -78,6 +94,12 @@ extension ProtobufField {
         if case .bytes(let value) = value { place = value }
     }
 
+    func read(_ place: inout ByteRope) {
+        var bytes = ByteSlice()
+        read(&bytes)
+        place = ByteRope(bytes)
+    }
+
     func read(_ place: inout String) throws(ProtobufError) {
         if case .bytes(let value) = value { place = try Self.text(value) }
     }
@@ -89,7 +111,7 @@ extension ProtobufField {
         if case .bytes(let value) = value { try place.merge(value, &budget) }
     }
 
-    /// An optional message, or the case of a `oneof` that is one: what is there is added to.
+    /// Merges into an optional message.
     func read<Message: ProtobufMessage>(
         _ place: inout Message?,
         _ budget: inout ProtobufBudget
@@ -100,15 +122,22 @@ extension ProtobufField {
         place = message
     }
 
+    /// Sets a `oneof` to the last case on the wire, which is not merged with an earlier one.
+    func replace<Message: ProtobufMessage, Choice>(
+        _ place: inout Choice?,
+        _ budget: inout ProtobufBudget,
+        with makeCase: (Message) -> Choice
+    ) throws(ProtobufError) {
+        if case .bytes(let value) = value { place = makeCase(try Message(value, &budget)) }
+    }
+
     func append<Message: ProtobufMessage>(
         to place: inout [Message],
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
         guard case .bytes(let value) = value else { return }
         try budget.takeElement()
-        var message = Message()
-        try message.merge(value, &budget)
-        place.append(message)
+        place.append(try Message(value, &budget))
     }
 
     func append(

@@ -35,7 +35,7 @@ struct ProtobufWriter: ProtobufSink, ~Copyable {
 
 extension ProtobufSink where Self: ~Copyable {
     mutating func field(_ number: UInt32, _ value: UInt64) {
-        if value != 0 { always(number, value) }
+        if value != 0 { field(number, optional: value) }
     }
 
     mutating func field(_ number: UInt32, _ value: UInt32) { field(number, UInt64(value)) }
@@ -47,8 +47,9 @@ extension ProtobufSink where Self: ~Copyable {
 
     mutating func field(_ number: UInt32, _ value: Bool) { field(number, UInt64(value ? 1 : 0)) }
 
-    /// Written at its default too: for fields whose absence means something.
-    mutating func always(_ number: UInt32, _ value: UInt64) {
+    /// Writes an `optional` field, whose 0 differs from its absence.
+    mutating func field(_ number: UInt32, optional value: UInt64?) {
+        guard let value else { return }
         varint(UInt64(number) << 3)
         varint(value)
     }

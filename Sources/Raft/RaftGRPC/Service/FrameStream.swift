@@ -84,7 +84,8 @@ final class FrameStream: Sendable {
         let header = header.withLock { $0 }
         service.loop(of: header?.from ?? 0).execute { [self] in
             close()
-            call.finish(.success(Numbers(frames.load(ordering: .relaxed)).encoded()))
+            let response = StreamResponse(frames: frames.load(ordering: .relaxed))
+            call.finish(.success(response.encoded()))
         }
     }
 

@@ -59,13 +59,15 @@ package final class RaftService: Sendable {
     private let vouch: Vouch?
     private let members: (any MemberService)?
     private let verifier: (any PeerVerifier)?
-    /// Told of a node that has opened a stream.
+    /// Called with a node that has opened a stream.
     let onArrival: @Sendable (ReplicaID) -> Void
     let incarnations = NodeIncarnations()
     private let loops: [EventLoop]
     private let nextLoop = Atomic(0)
-    private let responseTimeout: Int64
-    private let installTimeout: Int64
+    /// How long a call waits for a replica, which ignores some messages without a response.
+    private let responseTimeout = Int64.seconds(2)
+    /// How long a call waits for a replica to install a snapshot.
+    private let installTimeout = Int64.seconds(60)
     let malformed: Counter
     let oversized: Counter
     private let refused: Counter
@@ -73,20 +75,17 @@ package final class RaftService: Sendable {
     /// Makes the service of a node.
     ///
     /// - Parameters:
-    ///   - identity: Who the node is.
-    ///   - handler: What it does for callers.
-    ///   - answers: What the replicas send through, so that calls hear what they answer.
-    ///   - delegate: Whom the transport would tell what arrived.
+    ///   - identity: The node's identity.
+    ///   - handler: Carries out the calls.
+    ///   - responses: The replicas send through it, so that calls receive their responses.
+    ///   - delegate: Receives the frames that arrive.
     ///   - authenticator: Asked about every call before any of its messages is read.
     ///   - vouch: Asked whether a caller may call itself the node that it does.
-    ///   - members: Answers `ExchangeMembers`, and knows the removed nodes.
+    ///   - members: Serves `ExchangeMembers`, and knows the removed nodes.
     ///   - verifier: Checks the data directory of a caller that names one.
-    ///   - onArrival: Told of a node that has opened a stream.
+    ///   - onArrival: Called with a node that has opened a stream.
     ///   - metrics: Where refused calls are counted.
     ///   - loops: Where calls are worked on.
-    ///   - responseTimeout: How long a replica may take to answer, in nanoseconds; Raft passes over
-    ///     much in silence.
-    ///   - installTimeout: How long it may take to make a snapshot its state.
     package init(
         identity: ServiceIdentity,
         handler: any RaftServiceHandler,
@@ -98,9 +97,7 @@ package final class RaftService: Sendable {
         verifier: (any PeerVerifier)? = nil,
         onArrival: @escaping @Sendable (ReplicaID) -> Void = { _ in },
         metrics: MetricsRegistry = MetricsRegistry(),
-        loops: [EventLoop],
-        responseTimeout: Int64 = .seconds(2),
-        installTimeout: Int64 = .seconds(60)
+        loops: [EventLoop]
     ) {
         precondition(!loops.isEmpty, "a service without a loop")
         self.identity = identity
@@ -125,8 +122,6 @@ package final class RaftService: Sendable {
             "Calls and streams refused for who makes them or whom they are meant for."
         )
         self.loops = loops
-        self.responseTimeout = responseTimeout
-        self.installTimeout = installTimeout
     }
 
     /// Frames of one peer stay on one loop, and so in order.
@@ -169,7 +164,7 @@ package final class RaftService: Sendable {
             authenticator?.isOf(certificate: work.call.certificate, host: $0) ?? true
         }
         guard let response else { throw .malformed("not a request for the member list") }
-        return MemberExchange(response)
+        return MemberExchange(payload: response)
     }
 
     /// How long an answer may take.

@@ -44,7 +44,7 @@ extension RaftService {
             }
             guard append.term >= term.rawValue else {
                 let stale = Message.AppendResponse(index: .zero)
-                return GroupAppendResponse(group: group, term: term, body: .append(stale))
+                return GroupAppendResponse(group: group, term: term.rawValue, body: .append(stale))
             }
             let question = Message(
                 from: leader,
@@ -55,11 +55,11 @@ extension RaftService {
             let response = try await ask(question, of: group, work)
             return GroupAppendResponse(
                 group: group,
-                term: response.term,
+                term: response.term.rawValue,
                 body: try GroupAppendResponse.Body(response.body)
             )
         } catch {
-            return GroupAppendResponse(group: group, term: .zero, body: .failed(error))
+            return GroupAppendResponse(group: group, body: .error(ErrorDetail(ofGroup: error)))
         }
     }
 
@@ -151,7 +151,7 @@ extension GroupAppendResponse.Body {
     fileprivate init(_ body: Message.Body) throws(RaftCallError) {
         switch body {
         case .appendResponse(let response): self = .append(response)
-        case .heartbeatResponse(let round): self = .heartbeat(round: round)
+        case .heartbeatResponse(let round): self = .heartbeat(HeartbeatResponse(round: round))
         case .lostEntries(let last):
             throw .status(
                 code: StatusCode.dataLoss.rawValue,
