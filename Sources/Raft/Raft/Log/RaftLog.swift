@@ -2,7 +2,6 @@
 ///
 /// Durable entries are read through the reader. Parts of the tail may still be being written.
 ///
-///
 ///     first ... applied ... applying ... commit ... last
 ///                         stable: durable locally; may be below or above commit
 ///

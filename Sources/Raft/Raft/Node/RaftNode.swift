@@ -7,7 +7,6 @@
 ///
 /// Section numbers in comments refer to Ongaro's thesis, "Consensus: Bridging Theory and Practice".
 ///
-///
 /// | role | becomes | when |
 /// |---|---|---|
 /// | follower | pre-candidate | no leader for an election timeout |
@@ -97,7 +96,6 @@ public struct RaftNode: ~Copyable {
     /// are to join later, the initial members' logs must start from the same snapshot at an index
     /// above 0. A replica that joins later starts with an empty log and an empty membership, and
     /// receives both from the leader.
-    ///
     ///
     /// - Parameters:
     ///   - configuration: The node's settings.

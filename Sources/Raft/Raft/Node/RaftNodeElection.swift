@@ -11,7 +11,6 @@ extension RaftNode {
     /// The call has no effect if the replica is already the leader, may not lead, or has committed
     /// membership changes that are not yet applied, with which it would count the wrong majority.
     ///
-    ///
     /// - Parameter asksFirst: Whether to hold a pre-vote first, if the configuration enables it.
     ///   Skipping the pre-vote always uses up a term but saves a round trip, which suits a group
     ///   that cannot have had a leader yet.

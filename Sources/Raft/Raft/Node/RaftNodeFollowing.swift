@@ -146,7 +146,6 @@ extension RaftNode {
     /// As when the loss is found at startup, the replica ignores leaders of earlier terms, so that
     /// the next leader is elected by replicas with complete logs. See `init(…, abstainUntilTerm:)`.
     ///
-    ///
     /// - Parameters:
     ///   - term: The term to move to, which must be above all terms in which the replica may have
     ///     voted or acknowledged.

@@ -17,7 +17,6 @@ public struct ProposalReceipt: Sendable, Equatable {
 extension RaftNode {
     /// Appends entries to the leader's log, either all or none.
     ///
-    ///
     /// - Parameter payloads: One payload per entry; must not be empty.
     /// - Returns: The position of the entries in the log.
     /// - Throws: `RaftProposalError`, in which case no entry was appended.

@@ -6,7 +6,6 @@
 extension RaftNode {
     /// Quiesces the group if the leader has no work left for any running follower.
     ///
-    ///
     /// - Parameter dead: Replicas that are known to be down, which do not prevent quiescence.
     /// - Returns: Whether the node is quiescent. A final heartbeat quiesces the followers.
     @discardableResult

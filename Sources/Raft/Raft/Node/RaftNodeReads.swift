@@ -4,7 +4,6 @@ extension RaftNode {
     /// The result arrives as a `ReadState`. It may never arrive if leadership or messages are lost,
     /// so the caller retries after a timeout, with a new context.
     ///
-    ///
     /// - Parameter context: A value that is returned in the `ReadState`.
     /// - Throws: `RaftProposalError` if no leader is known or too many reads are pending.
     public mutating func readIndex(context: UInt64) throws(RaftProposalError) {

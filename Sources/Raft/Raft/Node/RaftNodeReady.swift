@@ -100,7 +100,6 @@ extension RaftNode {
     ///
     /// The node's own vote and its own entries count toward a majority only after this call.
     ///
-    ///
     /// - Parameter number: The number of the Ready.
     public mutating func onPersisted(_ number: UInt64) {
         precondition(number <= readyNumber, "Ready \(number) persisted, \(readyNumber) handed out")
@@ -126,7 +125,6 @@ extension RaftNode {
     /// Reports that the state machine has applied all entries up to `index`.
     ///
     /// Membership changes among those entries take effect in this call.
-    ///
     ///
     /// - Parameter index: At most the index of the last committed entry that was delivered.
     public mutating func onApplied(_ index: LogIndex) {

@@ -184,7 +184,6 @@ extension RaftNode {
 
     /// Sends one append, which has no entries if `maxBytes` is nil.
     ///
-    ///
     /// - Returns: The bytes of the entries, or `nil` if no message was sent.
     private mutating func sendAppend(to place: Int, evenIfEmpty: Bool, maxBytes: Int?) -> Int? {
         guard !progress[place].isPaused else { return nil }
@@ -261,7 +260,6 @@ extension RaftNode {
     ///
     /// The next append waits for the replica's response or a heartbeat. Each consecutive failure
     /// doubles the wait, up to sixteen election timeouts.
-    ///
     ///
     /// - Parameters:
     ///   - peer: The replica to which the snapshot was sent.

@@ -1,7 +1,6 @@
 extension RaftNode {
     /// Processes a message from another replica.
     ///
-    ///
     /// - Parameter message: A message from the network, which is validated before use.
     /// - Throws: `RaftStepError`, after which the node continues as if the message had been lost.
     public mutating func step(_ message: Message) throws(RaftStepError) {

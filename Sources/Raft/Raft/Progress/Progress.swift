@@ -1,6 +1,5 @@
 /// A leader's replication state for one replica, which may be the leader itself.
 ///
-///
 /// | state | the leader | next state |
 /// |---|---|---|
 /// | probe | sends one append and waits, to find where the logs match | accepted → replicate |
