@@ -27,7 +27,7 @@ struct APIKeyWriter {
     func writeValidVersions(_ out: inout SwiftText) {
         out.block("extension APIKey") { out in
             writeSwitch("package var validVersions: ClosedRange<Int16>", &out) {
-                "\($0.name).validVersions"
+                "\($0.valid.low)...\($0.valid.high)"
             }
         }
     }

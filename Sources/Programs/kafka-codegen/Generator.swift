@@ -30,10 +30,10 @@ enum Generator {
             }
             try write(files, to: output)
             if let samples {
-                try write(
-                    schemas.map { ($0.name + "Sample.swift", SampleWriter(schema: $0).swift()) },
-                    to: samples
-                )
+                let files = schemas.filter(\.isUsed).map {
+                    ($0.name + "Sample.swift", SampleWriter(schema: $0).swift())
+                }
+                try write(files, to: samples)
             }
         } catch {
             report("kafka-codegen: \(error)")
@@ -84,7 +84,7 @@ enum Generator {
         [
             ("APIKey.swift", APIKeyWriter(schemas).swift()),
             ("MessageCatalog.swift", catalog(schemas)),
-        ] + schemas.map { ($0.name + ".swift", MessageWriter($0).swift()) }
+        ] + schemas.filter(\.isUsed).map { ($0.name + ".swift", MessageWriter($0).swift()) }
     }
 
     private static func catalog(_ schemas: [Schema]) -> String {
@@ -94,7 +94,7 @@ enum Generator {
         out.line()
         out.block("package enum MessageCatalog") { out in
             out.line("package static let all: [any KafkaMessage.Type] = [")
-            for schema in schemas { out.line("    \(schema.name).self,") }
+            for schema in schemas where schema.isUsed { out.line("    \(schema.name).self,") }
             out.line("]")
         }
         out.line()

@@ -96,7 +96,6 @@ struct Field {
     let defaultText: String?
     /// Overrides the message's own flexible versions; only request headers need it.
     let flexible: Versions?
-    let about: String
     let fields: [Field]?
 
     init(_ json: [String: Any], parent: Versions) throws {
@@ -114,7 +113,6 @@ struct Field {
             (value as? String) ?? "\(value)"
         }
         flexible = try (json["flexibleVersions"] as? String).map { try Versions($0) }
-        about = json["about"] as? String ?? ""
         let parentVersions = versions
         fields = try (json["fields"] as? [[String: Any]])?.map {
             try Field($0, parent: parentVersions)
@@ -197,4 +195,16 @@ struct Schema {
         case .other: !name.hasSuffix("Record") && !name.hasSuffix("Message")
         }
     }
+
+    /// Whether the message gets a Swift type.
+    ///
+    /// An unused request keeps its `APIKey`, by which errors name an API that is not served.
+    var isUsed: Bool { !Self.unusedNames.contains(where: name.contains) }
+
+    /// Parts of the names of the messages that no source uses.
+    private static let unusedNames = [
+        "ConsumerGroupPartitionMetadata", "ControlRecordTypeSchema", "DefaultPrincipalData",
+        "DelegationToken", "EndTxnMarker", "LegacyOffsetCommit", "RaftVoter",
+        "ShareGroupStatePartitionMetadata", "ShareGroupTargetAssignment",
+    ]
 }

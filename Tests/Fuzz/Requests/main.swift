@@ -1,7 +1,9 @@
 import FuzzDriver
 import KafkaMessages
 
-require(RequestType.all.map(\.key) == APIKey.allCases, "the APIs are \(APIKey.allCases)")
+let requestKeys = MessageCatalog.all.compactMap { ($0 as? any KafkaRequest.Type)?.apiKey }
+    .sorted { $0.rawValue < $1.rawValue }
+require(RequestType.all.map(\.key) == requestKeys, "the APIs are \(requestKeys)")
 
 // A stream and how it is cut into reads; or a message's number, its version and its bytes; or a
 // node call about transactions, statistics, members, undo or the console; or a survivor's state.

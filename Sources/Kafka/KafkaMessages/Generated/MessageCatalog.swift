@@ -7,8 +7,6 @@ package enum MessageCatalog {
         AddOffsetsToTxnResponse.self,
         AddPartitionsToTxnRequest.self,
         AddPartitionsToTxnResponse.self,
-        AddRaftVoterRequest.self,
-        AddRaftVoterResponse.self,
         AlterClientQuotasRequest.self,
         AlterClientQuotasResponse.self,
         AlterConfigsRequest.self,
@@ -33,8 +31,6 @@ package enum MessageCatalog {
         ConsumerGroupMemberMetadataValue.self,
         ConsumerGroupMetadataKey.self,
         ConsumerGroupMetadataValue.self,
-        ConsumerGroupPartitionMetadataKey.self,
-        ConsumerGroupPartitionMetadataValue.self,
         ConsumerGroupRegularExpressionKey.self,
         ConsumerGroupRegularExpressionValue.self,
         ConsumerGroupTargetAssignmentMemberKey.self,
@@ -43,16 +39,12 @@ package enum MessageCatalog {
         ConsumerGroupTargetAssignmentMetadataValue.self,
         ConsumerProtocolAssignment.self,
         ConsumerProtocolSubscription.self,
-        ControlRecordTypeSchema.self,
         CreateAclsRequest.self,
         CreateAclsResponse.self,
-        CreateDelegationTokenRequest.self,
-        CreateDelegationTokenResponse.self,
         CreatePartitionsRequest.self,
         CreatePartitionsResponse.self,
         CreateTopicsRequest.self,
         CreateTopicsResponse.self,
-        DefaultPrincipalData.self,
         DeleteAclsRequest.self,
         DeleteAclsResponse.self,
         DeleteGroupsRequest.self,
@@ -71,8 +63,6 @@ package enum MessageCatalog {
         DescribeClusterResponse.self,
         DescribeConfigsRequest.self,
         DescribeConfigsResponse.self,
-        DescribeDelegationTokenRequest.self,
-        DescribeDelegationTokenResponse.self,
         DescribeGroupsRequest.self,
         DescribeGroupsResponse.self,
         DescribeLogDirsRequest.self,
@@ -91,11 +81,8 @@ package enum MessageCatalog {
         DescribeUserScramCredentialsResponse.self,
         ElectLeadersRequest.self,
         ElectLeadersResponse.self,
-        EndTxnMarker.self,
         EndTxnRequest.self,
         EndTxnResponse.self,
-        ExpireDelegationTokenRequest.self,
-        ExpireDelegationTokenResponse.self,
         FetchRequest.self,
         FetchResponse.self,
         FindCoordinatorRequest.self,
@@ -114,8 +101,6 @@ package enum MessageCatalog {
         JoinGroupResponse.self,
         LeaveGroupRequest.self,
         LeaveGroupResponse.self,
-        LegacyOffsetCommitKey.self,
-        LegacyOffsetCommitValue.self,
         ListConfigResourcesRequest.self,
         ListConfigResourcesResponse.self,
         ListGroupsRequest.self,
@@ -142,10 +127,6 @@ package enum MessageCatalog {
         ProduceResponse.self,
         PushTelemetryRequest.self,
         PushTelemetryResponse.self,
-        RemoveRaftVoterRequest.self,
-        RemoveRaftVoterResponse.self,
-        RenewDelegationTokenRequest.self,
-        RenewDelegationTokenResponse.self,
         RequestHeader.self,
         ResponseHeader.self,
         SaslAuthenticateRequest.self,
@@ -166,12 +147,6 @@ package enum MessageCatalog {
         ShareGroupMemberMetadataValue.self,
         ShareGroupMetadataKey.self,
         ShareGroupMetadataValue.self,
-        ShareGroupStatePartitionMetadataKey.self,
-        ShareGroupStatePartitionMetadataValue.self,
-        ShareGroupTargetAssignmentMemberKey.self,
-        ShareGroupTargetAssignmentMemberValue.self,
-        ShareGroupTargetAssignmentMetadataKey.self,
-        ShareGroupTargetAssignmentMetadataValue.self,
         StreamsGroupCurrentMemberAssignmentKey.self,
         StreamsGroupCurrentMemberAssignmentValue.self,
         StreamsGroupDescribeRequest.self,
@@ -206,78 +181,78 @@ package enum MessageCatalog {
 extension APIKey {
     package var validVersions: ClosedRange<Int16> {
         switch self {
-            case .produce: ProduceRequest.validVersions
-            case .fetch: FetchRequest.validVersions
-            case .listOffsets: ListOffsetsRequest.validVersions
-            case .metadata: MetadataRequest.validVersions
-            case .offsetCommit: OffsetCommitRequest.validVersions
-            case .offsetFetch: OffsetFetchRequest.validVersions
-            case .findCoordinator: FindCoordinatorRequest.validVersions
-            case .joinGroup: JoinGroupRequest.validVersions
-            case .heartbeat: HeartbeatRequest.validVersions
-            case .leaveGroup: LeaveGroupRequest.validVersions
-            case .syncGroup: SyncGroupRequest.validVersions
-            case .describeGroups: DescribeGroupsRequest.validVersions
-            case .listGroups: ListGroupsRequest.validVersions
-            case .saslHandshake: SaslHandshakeRequest.validVersions
-            case .apiVersions: ApiVersionsRequest.validVersions
-            case .createTopics: CreateTopicsRequest.validVersions
-            case .deleteTopics: DeleteTopicsRequest.validVersions
-            case .deleteRecords: DeleteRecordsRequest.validVersions
-            case .initProducerId: InitProducerIdRequest.validVersions
-            case .offsetForLeaderEpoch: OffsetForLeaderEpochRequest.validVersions
-            case .addPartitionsToTxn: AddPartitionsToTxnRequest.validVersions
-            case .addOffsetsToTxn: AddOffsetsToTxnRequest.validVersions
-            case .endTxn: EndTxnRequest.validVersions
-            case .writeTxnMarkers: WriteTxnMarkersRequest.validVersions
-            case .txnOffsetCommit: TxnOffsetCommitRequest.validVersions
-            case .describeAcls: DescribeAclsRequest.validVersions
-            case .createAcls: CreateAclsRequest.validVersions
-            case .deleteAcls: DeleteAclsRequest.validVersions
-            case .describeConfigs: DescribeConfigsRequest.validVersions
-            case .alterConfigs: AlterConfigsRequest.validVersions
-            case .alterReplicaLogDirs: AlterReplicaLogDirsRequest.validVersions
-            case .describeLogDirs: DescribeLogDirsRequest.validVersions
-            case .saslAuthenticate: SaslAuthenticateRequest.validVersions
-            case .createPartitions: CreatePartitionsRequest.validVersions
-            case .createDelegationToken: CreateDelegationTokenRequest.validVersions
-            case .renewDelegationToken: RenewDelegationTokenRequest.validVersions
-            case .expireDelegationToken: ExpireDelegationTokenRequest.validVersions
-            case .describeDelegationToken: DescribeDelegationTokenRequest.validVersions
-            case .deleteGroups: DeleteGroupsRequest.validVersions
-            case .electLeaders: ElectLeadersRequest.validVersions
-            case .incrementalAlterConfigs: IncrementalAlterConfigsRequest.validVersions
-            case .alterPartitionReassignments: AlterPartitionReassignmentsRequest.validVersions
-            case .listPartitionReassignments: ListPartitionReassignmentsRequest.validVersions
-            case .offsetDelete: OffsetDeleteRequest.validVersions
-            case .describeClientQuotas: DescribeClientQuotasRequest.validVersions
-            case .alterClientQuotas: AlterClientQuotasRequest.validVersions
-            case .describeUserScramCredentials: DescribeUserScramCredentialsRequest.validVersions
-            case .alterUserScramCredentials: AlterUserScramCredentialsRequest.validVersions
-            case .describeQuorum: DescribeQuorumRequest.validVersions
-            case .updateFeatures: UpdateFeaturesRequest.validVersions
-            case .describeCluster: DescribeClusterRequest.validVersions
-            case .describeProducers: DescribeProducersRequest.validVersions
-            case .unregisterBroker: UnregisterBrokerRequest.validVersions
-            case .describeTransactions: DescribeTransactionsRequest.validVersions
-            case .listTransactions: ListTransactionsRequest.validVersions
-            case .consumerGroupHeartbeat: ConsumerGroupHeartbeatRequest.validVersions
-            case .consumerGroupDescribe: ConsumerGroupDescribeRequest.validVersions
-            case .getTelemetrySubscriptions: GetTelemetrySubscriptionsRequest.validVersions
-            case .pushTelemetry: PushTelemetryRequest.validVersions
-            case .listConfigResources: ListConfigResourcesRequest.validVersions
-            case .describeTopicPartitions: DescribeTopicPartitionsRequest.validVersions
-            case .shareGroupHeartbeat: ShareGroupHeartbeatRequest.validVersions
-            case .shareGroupDescribe: ShareGroupDescribeRequest.validVersions
-            case .shareFetch: ShareFetchRequest.validVersions
-            case .shareAcknowledge: ShareAcknowledgeRequest.validVersions
-            case .addRaftVoter: AddRaftVoterRequest.validVersions
-            case .removeRaftVoter: RemoveRaftVoterRequest.validVersions
-            case .streamsGroupHeartbeat: StreamsGroupHeartbeatRequest.validVersions
-            case .streamsGroupDescribe: StreamsGroupDescribeRequest.validVersions
-            case .describeShareGroupOffsets: DescribeShareGroupOffsetsRequest.validVersions
-            case .alterShareGroupOffsets: AlterShareGroupOffsetsRequest.validVersions
-            case .deleteShareGroupOffsets: DeleteShareGroupOffsetsRequest.validVersions
+            case .produce: 3...13
+            case .fetch: 4...18
+            case .listOffsets: 0...11
+            case .metadata: 0...13
+            case .offsetCommit: 2...10
+            case .offsetFetch: 1...10
+            case .findCoordinator: 0...6
+            case .joinGroup: 0...9
+            case .heartbeat: 0...4
+            case .leaveGroup: 0...5
+            case .syncGroup: 0...5
+            case .describeGroups: 0...6
+            case .listGroups: 0...5
+            case .saslHandshake: 0...1
+            case .apiVersions: 0...5
+            case .createTopics: 0...7
+            case .deleteTopics: 0...6
+            case .deleteRecords: 0...2
+            case .initProducerId: 0...6
+            case .offsetForLeaderEpoch: 2...4
+            case .addPartitionsToTxn: 0...5
+            case .addOffsetsToTxn: 0...4
+            case .endTxn: 0...5
+            case .writeTxnMarkers: 1...2
+            case .txnOffsetCommit: 0...5
+            case .describeAcls: 1...3
+            case .createAcls: 1...3
+            case .deleteAcls: 1...3
+            case .describeConfigs: 0...4
+            case .alterConfigs: 0...2
+            case .alterReplicaLogDirs: 1...2
+            case .describeLogDirs: 1...5
+            case .saslAuthenticate: 0...2
+            case .createPartitions: 0...3
+            case .createDelegationToken: 1...3
+            case .renewDelegationToken: 1...2
+            case .expireDelegationToken: 1...2
+            case .describeDelegationToken: 1...3
+            case .deleteGroups: 0...2
+            case .electLeaders: 0...2
+            case .incrementalAlterConfigs: 0...1
+            case .alterPartitionReassignments: 0...1
+            case .listPartitionReassignments: 0...0
+            case .offsetDelete: 0...0
+            case .describeClientQuotas: 0...1
+            case .alterClientQuotas: 0...1
+            case .describeUserScramCredentials: 0...0
+            case .alterUserScramCredentials: 0...0
+            case .describeQuorum: 0...2
+            case .updateFeatures: 0...2
+            case .describeCluster: 0...2
+            case .describeProducers: 0...0
+            case .unregisterBroker: 0...0
+            case .describeTransactions: 0...0
+            case .listTransactions: 0...2
+            case .consumerGroupHeartbeat: 0...1
+            case .consumerGroupDescribe: 0...1
+            case .getTelemetrySubscriptions: 0...0
+            case .pushTelemetry: 0...0
+            case .listConfigResources: 0...1
+            case .describeTopicPartitions: 0...0
+            case .shareGroupHeartbeat: 1...1
+            case .shareGroupDescribe: 1...1
+            case .shareFetch: 1...2
+            case .shareAcknowledge: 1...2
+            case .addRaftVoter: 0...1
+            case .removeRaftVoter: 0...0
+            case .streamsGroupHeartbeat: 0...1
+            case .streamsGroupDescribe: 0...1
+            case .describeShareGroupOffsets: 0...1
+            case .alterShareGroupOffsets: 0...0
+            case .deleteShareGroupOffsets: 0...0
         }
     }
 }

@@ -9,7 +9,6 @@ protocol ThrottledResponse {
 
 extension AddOffsetsToTxnResponse: ThrottledResponse {}
 extension AddPartitionsToTxnResponse: ThrottledResponse {}
-extension AddRaftVoterResponse: ThrottledResponse {}
 extension AlterClientQuotasResponse: ThrottledResponse {}
 extension AlterConfigsResponse: ThrottledResponse {}
 extension AlterPartitionReassignmentsResponse: ThrottledResponse {}
@@ -20,7 +19,6 @@ extension ApiVersionsResponse: ThrottledResponse {}
 extension ConsumerGroupDescribeResponse: ThrottledResponse {}
 extension ConsumerGroupHeartbeatResponse: ThrottledResponse {}
 extension CreateAclsResponse: ThrottledResponse {}
-extension CreateDelegationTokenResponse: ThrottledResponse {}
 extension CreatePartitionsResponse: ThrottledResponse {}
 extension CreateTopicsResponse: ThrottledResponse {}
 extension DeleteAclsResponse: ThrottledResponse {}
@@ -32,7 +30,6 @@ extension DescribeAclsResponse: ThrottledResponse {}
 extension DescribeClientQuotasResponse: ThrottledResponse {}
 extension DescribeClusterResponse: ThrottledResponse {}
 extension DescribeConfigsResponse: ThrottledResponse {}
-extension DescribeDelegationTokenResponse: ThrottledResponse {}
 extension DescribeGroupsResponse: ThrottledResponse {}
 extension DescribeLogDirsResponse: ThrottledResponse {}
 extension DescribeProducersResponse: ThrottledResponse {}
@@ -42,7 +39,6 @@ extension DescribeTransactionsResponse: ThrottledResponse {}
 extension DescribeUserScramCredentialsResponse: ThrottledResponse {}
 extension ElectLeadersResponse: ThrottledResponse {}
 extension EndTxnResponse: ThrottledResponse {}
-extension ExpireDelegationTokenResponse: ThrottledResponse {}
 extension FetchResponse: ThrottledResponse {}
 extension FindCoordinatorResponse: ThrottledResponse {}
 extension GetTelemetrySubscriptionsResponse: ThrottledResponse {}
@@ -63,8 +59,6 @@ extension OffsetFetchResponse: ThrottledResponse {}
 extension OffsetForLeaderEpochResponse: ThrottledResponse {}
 extension ProduceResponse: ThrottledResponse {}
 extension PushTelemetryResponse: ThrottledResponse {}
-extension RemoveRaftVoterResponse: ThrottledResponse {}
-extension RenewDelegationTokenResponse: ThrottledResponse {}
 extension ShareAcknowledgeResponse: ThrottledResponse {}
 extension ShareFetchResponse: ThrottledResponse {}
 extension ShareGroupDescribeResponse: ThrottledResponse {}
