@@ -1,79 +1,81 @@
-/// How the Raft groups of a node behave; the same on every node of a cluster.
+/// The settings of a node's Raft groups, which must be the same on every node of a cluster.
 ///
-/// Times are counted in ticks. With the defaults a leader that dies is replaced in less than a
-/// second: its silence is noticed after 400 ms, and an election takes a few round trips and two
+/// Times are counted in ticks. With the defaults, a failed leader is replaced in less than a
+/// second: the failure is detected after 400 ms, and an election takes a few round trips and two
 /// fdatasyncs. Pre-vote and check-quorum are always on.
 public struct RaftConfig: Sendable, Equatable {
     /// Milliseconds between ticks.
     public var tickMilliseconds = 50
 
-    /// Ticks of silence before a leader, or a node, counts as gone; an election follows after one
-    /// to two times as many.
+    /// The ticks without contact after which a leader or a node counts as failed.
+    ///
+    /// An election starts after one to two times as many ticks.
     public var electionTicks = 8
 
-    /// Ticks between the heartbeats of a group that is in use.
+    /// The ticks between the heartbeats of an active group.
     public var heartbeatTicks = 1
 
-    /// Ticks without anything to do after which a group falls silent; 0: never.
+    /// The idle ticks after which a group quiesces; 0 disables quiescence.
     public var quiesceTicks = 10
 
-    /// Groups of one event loop that hold elections at the same time.
+    /// The maximum number of groups per event loop that hold elections at the same time.
     public var maxConcurrentElections = 64
 
-    /// Appends sent to one follower and not yet acknowledged.
+    /// The maximum number of unacknowledged appends per follower.
     public var maxInflightMessages = 256
 
-    /// Bytes sent to one follower of one group and not yet acknowledged.
+    /// The maximum number of unacknowledged bytes per follower and group.
     public var maxInflightBytes = 16 << 20
 
-    /// Milliseconds that followers may learn later of what is committed, when no entries follow that
-    /// carry the news; 0: at once, with a message and an answer more for every commit.
+    /// The milliseconds for which a new commit index waits for an append that can carry it.
+    ///
+    /// With 0 it is sent at once, which costs one more message and response per commit.
     public var commitDelayMilliseconds = 2
 
-    /// Bytes of entries in one append; one larger entry still goes.
+    /// The maximum bytes of entries per append; a single larger entry is still sent.
     public var maxMessageBytes = 1 << 20
 
-    /// Bytes of entries in one frame; one larger message still goes.
+    /// The maximum bytes of entries per frame; a single larger message is still sent.
     public var maxFrameBytes = 8 << 20
 
-    /// Bytes proposed to one group and not yet committed; beyond it proposals are refused.
+    /// The maximum bytes of uncommitted proposals per group, beyond which proposals are refused.
     public var maxUncommittedBytes = 256 << 20
 
-    /// Bytes of committed entries of one group that are applied at a time.
+    /// The maximum bytes of committed entries per group that are applied at a time.
     public var maxCommittedBytesPerTurn = 64 << 20
 
     /// Milliseconds a linearizable read waits for a majority to confirm its leader.
     public var readTimeoutMilliseconds = 5_000
 
-    /// Serves reads without asking a majority while enough followers have promised not to vote.
+    /// Whether reads are served under a leader lease, without a round trip to a majority.
     ///
-    /// Safe only while the clocks of all nodes run at nearly the same speed.
+    /// This is safe only while the clocks of all nodes run at nearly the same speed.
     public var usesLeases = false
 
-    /// Learners that caught up become voters by themselves.
+    /// Whether learners that have caught up are promoted to voters automatically.
     public var promotesLearners = true
 
-    /// Entries a learner may lag and still counts as caught up.
+    /// The maximum number of entries by which a learner may lag and still count as caught up.
     public var promotionLag = 1_000
 
-    /// Bytes of a snapshot that travel as one piece.
+    /// The maximum size of a snapshot chunk in bytes.
     public var snapshotChunkBytes = 1 << 20
 
-    /// Bytes of snapshots this node sends in a second, to all followers together.
+    /// The maximum bytes of snapshots that this node sends per second, to all followers together.
     public var snapshotBytesPerSecond = 64 << 20
 
-    /// Snapshots this node sends at the same time.
+    /// The maximum number of snapshots that this node sends at the same time.
     public var maxSnapshotsSent = 2
 
-    /// Snapshots this node receives at the same time.
+    /// The maximum number of snapshots that this node receives at the same time.
     public var maxSnapshotsReceived = 2
 
-    /// Ticks without an answer after which the sender of a snapshot asks whether its piece was lost.
+    /// The ticks without a response after which a snapshot's sender probes for a lost chunk.
     public var snapshotRetryTicks = 10
 
     public init() {}
 
-    /// Checks that the settings make sense, alone and together.
+    /// Checks that the settings are in range and consistent with each other.
     public func validate() throws(RaftConfigError) {
         try require(tickMilliseconds, "tickMilliseconds", in: 1...10_000)
         try require(heartbeatTicks, "heartbeatTicks", in: 1...1_000)
@@ -121,7 +123,7 @@ public struct RaftConfig: Sendable, Equatable {
     }
 }
 
-/// Which setting cannot be used, and why.
+/// An invalid setting, and the reason why it is invalid.
 public struct RaftConfigError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The name of the setting in ``RaftConfig``.
     public let key: String

@@ -1,30 +1,34 @@
 public import Raft
 
-/// Why a replica did not do what was asked; nothing has happened unless the case says otherwise.
+/// The reason why an operation on a replica failed.
+///
+/// The operation has had no effect, unless the case says otherwise.
 public enum RaftError: Error, Equatable, Sendable {
-    /// Only the leader can do it; this is who it may be.
+    /// This replica is not the leader; `leader` is the last known leader, if any.
     case notLeader(leader: ReplicaID?)
-    /// Too much is waiting to be committed; try again.
+    /// Too many proposals or reads are pending, or the log is full; retry later.
     case overloaded
-    /// The command has more bytes than one may have.
+    /// The command is larger than `limit` bytes.
     case tooLarge(limit: Int)
-    /// Leadership was lost before the entry was known to be committed, or the replica was stopped: it
-    /// may yet be.
+    /// The entry may or may not be committed.
+    ///
+    /// The replica lost leadership or was stopped before it knew the outcome.
     case outcomeUnknown
-    /// A read was not confirmed in time; it may be asked again.
+    /// A read was not confirmed in time, and may be retried.
     case timedOut
-    /// The log could not be written; this replica takes no part any more.
+    /// The log could not be written, so this replica no longer takes part in its group.
     case storageFailed
     /// The leader's log contradicts an entry this replica knows to be committed.
     case logConflict(index: LogIndex, commit: LogIndex)
-    /// The state machine could not take over a snapshot.
+    /// A snapshot could not be created, written or restored.
     case snapshotFailed(String)
     /// This node has no replica of the group.
     case unknownGroup(UInt64)
-    /// A change of the membership is under way; try again once it is through.
+    /// Another membership change is in progress; retry once it has completed.
     case changePending
-    /// Others cannot join a group whose log starts from nothing: they would not learn who
-    /// belonged to it.
+    /// No replica can be added, because the group's log does not start from a snapshot.
+    ///
+    /// A new replica would not learn the group's initial membership.
     case logHasNoBase
     /// The replica was stopped or removed.
     case stopped
@@ -34,7 +38,7 @@ public enum RaftError: Error, Equatable, Sendable {
         self =
             switch error {
             case .notLeader(let leader): .notLeader(leader: leader)
-            // Nothing was appended, and another is about to lead.
+            // Nothing was appended, and the transfer's target is about to lead.
             case .transferInProgress(let target): .notLeader(leader: target)
             case .tooManyUncommittedBytes, .tooManyPendingReads: .overloaded
             case .changePending: .changePending

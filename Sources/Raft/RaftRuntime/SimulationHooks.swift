@@ -28,7 +28,7 @@ extension CoverageMark {
 extension PlantedMistake {
     /// A replica that lost its segments starts over with an empty log, and votes.
     package static let refilledReplicaVotes = Self()
-    /// What a vote was given to is not kept.
+    /// A replica does not persist its vote.
     package static let voteForgotten = Self()
     /// A direct write overwrites replaced entries before their replacement is durable.
     package static let overwriteBeforeReplacement = Self()

@@ -1,11 +1,11 @@
 import Platform
 import Raft
 
-/// Checks a program's storage before a replica starts on it, and initializes a new one.
+/// Checks a program's storage before a replica starts on it, and initializes a new storage.
 ///
-/// The storage is durable before the host's directory marks the group as known, and the replica
-/// starts after both. So a known group with an empty storage has lost votes or entries, and a crash
-/// between the two steps leaves a group that can be created again.
+/// The storage is synced before the host's directory marks the group as known, and the replica
+/// starts after both steps. So a known group with an empty storage has lost votes or entries, and
+/// after a crash between the two steps the group can be created again.
 struct ExternalGroupStart: Sendable {
     let id: UInt64
     let storage: ExternalLogStorage
@@ -18,8 +18,9 @@ struct ExternalGroupStart: Sendable {
         case .joining: try await initialize(voters: nil)
         case .known:
             guard await storage.loop.run({ storage.isEmpty }) else {
-                // A killed process may leave changes that can be read and are not durable. The replica
-                // takes all that it finds for durable, and acknowledges it without another sync.
+                // A killed process may leave changes that are readable but not durable. The replica
+                // treats everything that it finds as durable, and acknowledges it without another
+                // sync.
                 return try await sync { storage.sync($0) }
             }
             throw .groupLost(

@@ -1,7 +1,7 @@
 import Platform
 import Raft
 
-/// Passes the events of a host's replica to the parts of its group.
+/// Forwards the events of a hosted replica to its state machine and its leader watch.
 final class GroupDelegate<Machine: StateMachine>: ReplicaDelegate {
     private let hosted: HostedMachine<Machine>
     private let watch: LeaderWatch

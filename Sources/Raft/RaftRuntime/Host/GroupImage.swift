@@ -2,15 +2,14 @@ import Bytes
 import Platform
 import Raft
 
-/// A state machine's state as of one entry, in a file: what a group goes on from when the log
-/// before it is gone.
+/// A snapshot file, from which a group restarts once the log before it has been dropped.
 ///
-/// Layout, integers most significant byte first:
+/// Layout, with big-endian integers:
 ///
 ///     "RAFTIMG1" | header length u32 | header | content length u64 | content | CRC-32C u32
 ///
-/// The header is a ``GroupStateRecord`` of which only the base counts. The checksum covers all
-/// before it.
+/// The header is a ``GroupStateRecord`` of which only the base is used. The checksum covers all
+/// preceding bytes.
 struct GroupImage {
     private static let magic: [UInt8] = Array("RAFTIMG1".utf8)
     static let maxBytes = 1 << 40
@@ -70,7 +69,7 @@ struct GroupImage {
 }
 
 extension GroupImage {
-    /// Makes it the state of a machine, and makes sure that the machine agrees.
+    /// Restores `machine` from the image, and checks that it reports the image's index.
     func bringBack(_ machine: some StateMachine) throws {
         try machine.restore(content, lastIndex: metadata.index, lastTerm: metadata.term)
         guard machine.lastApplied == metadata.index else {
@@ -79,7 +78,7 @@ extension GroupImage {
     }
 }
 
-/// The state machine breaks its contract: `lastApplied` is not the snapshot's index.
+/// A state machine broke its contract: after a restore, `lastApplied` is not the snapshot's index.
 struct RestoredElsewhere: Error, CustomStringConvertible {
     let wanted: LogIndex
     let found: LogIndex

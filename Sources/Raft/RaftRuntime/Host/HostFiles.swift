@@ -5,8 +5,8 @@ import WriteAheadLog
 
 /// The directory of a host; every call blocks.
 ///
-///     lock                 held while a host has the directory
-///     node                 whose it is
+///     lock                 held while a host has the directory open
+///     node                 the cluster and node that own the directory
 ///     log/                 the write-ahead log
 ///     groups/<n>.image     the last ``GroupImage`` of each group that has one
 ///     groups/<n>.external  empty; the group's log is in a storage of the program
@@ -14,7 +14,7 @@ struct HostFiles: Sendable {
     let files: FileSystem
     let directory: String
 
-    /// Takes the directory for this host alone, until the returned lock is gone.
+    /// Locks the directory exclusively until the returned lock is released.
     func take() throws(RaftHostError) -> HeldLock {
         do {
             try files.createDirectory(directory + "/groups")
@@ -31,7 +31,7 @@ struct HostFiles: Sendable {
         "cluster=\(cluster)\nnode=\(node)\n"
     }
 
-    /// Whether the directory is this node's already; not when nobody had it yet.
+    /// Returns true if this node owns the directory, and false if it has no owner yet.
     func belongs(toNode node: ReplicaID, of cluster: String) throws(RaftHostError) -> Bool {
         guard files.exists(owner) else { return false }
         let found: String
@@ -48,7 +48,8 @@ struct HostFiles: Sendable {
         return true
     }
 
-    /// Says whose the directory is, once its log is there: from then on a log that is gone is a loss.
+    /// Records the directory's owner once its log exists; from then on a missing log means data
+    /// loss.
     func give(toNode node: ReplicaID, of cluster: String) throws(RaftHostError) {
         do {
             try files.replaceAtomically(owner, with: ByteSlice(Self.identity(cluster, node)))
@@ -57,7 +58,7 @@ struct HostFiles: Sendable {
         }
     }
 
-    /// Where the log's volume is not there, its empty directory may be.
+    /// Whether the log has files; an unmounted volume may leave an empty directory behind.
     var hasLog: Bool { (try? files.list(directory + "/log"))?.isEmpty == false }
 
     func image(of group: UInt64) throws(RaftHostError) -> GroupImage? {
@@ -103,9 +104,9 @@ struct HostFiles: Sendable {
     private func path(of group: UInt64) -> String { "\(directory)/groups/\(group).image" }
 }
 
-/// A directory taken for one host alone.
+/// The exclusive lock on a host's directory.
 final class HeldLock: @unchecked Sendable {
-    // Unchecked: only ever held, and let go of once.
+    // Unchecked: the lock is only retained, and released once.
     private var lock: AnyObject?
 
     init(_ lock: AnyObject) { self.lock = lock }
@@ -113,7 +114,7 @@ final class HeldLock: @unchecked Sendable {
     func release() { lock = nil }
 }
 
-/// What a host's directory held when it was opened.
+/// The WAL and the groups that were recovered when a host's directory was opened.
 final class OpenedLog: Sendable {
     let lock: HeldLock
     let wal: GroupCommitWAL
@@ -164,11 +165,11 @@ final class OpenedLog: Sendable {
     }
 }
 
-/// The threads of one host for what blocks.
+/// A host's threads for blocking work.
 struct HostWorkers: Sendable {
     let writing: Worker
     let preparing: Worker
-    /// Reads what recovery left in the log.
+    /// Reads the entries that recovery did not load from the log.
     let reading: Worker
     /// Reads and writes images.
     let images: Worker

@@ -2,7 +2,7 @@ import Platform
 import Raft
 import WriteAheadLog
 
-/// What a host is made of, put together while it opens.
+/// The components of a host, assembled while it opens.
 struct HostParts: Sendable {
     let configuration: RaftHostConfiguration
     let files: HostFiles
@@ -70,7 +70,7 @@ struct HostParts: Sendable {
         }
     }
 
-    /// Follows the log's wishes and its end.
+    /// Starts serving the WAL's reclaim requests, and handles its failure.
     func watchLog() {
         groups.reclaimer.start(delegate: groups)
         let (managers, dispatcher) = (managers, dispatcher)
@@ -84,7 +84,7 @@ struct HostParts: Sendable {
         }
     }
 
-    /// Gives everything back: the host could not be opened.
+    /// Releases all resources after the host failed to open.
     func abandon() async {
         await transport?.stop()
         try? await log.wal.close()
@@ -93,21 +93,21 @@ struct HostParts: Sendable {
     }
 }
 
-/// A group that runs.
+/// A group that has been started.
 struct Started<Machine: StateMachine>: Sendable {
     let group: RaftGroup<Machine>
     let watch: LeaderWatch
     let isAlone: Bool
 }
 
-/// One group on its way from the log to its loop.
+/// The steps that start one recovered group on its loop.
 struct GroupStart: Sendable {
     let id: UInt64
     let storage: any ReplicaStorage & Sendable
     let image: GroupImage?
     let files: HostFiles
     let worker: Worker
-    /// For a group that is not in the WAL.
+    /// The log size limit of a group that is not in the WAL.
     let budget: LogBudget?
 
     /// Runs on the loop of the group.

@@ -2,9 +2,9 @@ import Platform
 import Raft
 import WriteAheadLog
 
-/// What a host knows of its groups: those in its log, and those that run.
+/// The groups of a host, both dormant in its log and running.
 ///
-/// A group in the log pins its WAL files until it runs.
+/// A dormant group pins its WAL files until it runs.
 final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
     // Unchecked: confined to `home`.
     let home: EventLoop
@@ -17,10 +17,10 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
     private var started: Set<UInt64> = []
     private(set) var watches: [(watch: LeaderWatch, loop: EventLoop)] = []
     private(set) var isClosed = false
-    /// Groups on their way from the log to their loops; a host ends when there are none.
+    /// The number of groups that are starting; closing the host waits until it is zero.
     private var startsUnderWay = 0
     private var onStartsEnded: (() -> Void)?
-    /// The refused groups are being written again.
+    /// Whether the refused groups are being rewritten.
     private var isRewriting = false
 
     init(
@@ -45,14 +45,15 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
 
     // MARK: Starting a group
 
-    /// Who starts a group, and what of it is there.
+    /// Whether a group is being created, joined or reopened.
     enum Origin: Sendable {
         case new(voters: [ReplicaID])
         case joining
         case known
     }
 
-    /// Takes a group's log, to start it from; must end with ``ended(_:_:)`` or ``putBack(_:_:_:)``.
+    /// Takes a group's log to start the group; follow it with ``ended(_:_:)`` or
+    /// ``putBack(_:_:_:)``.
     func begin(
         _ group: UInt64,
         _ origin: Origin,
@@ -110,7 +111,7 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
         }
     }
 
-    /// No replica was started on the group's log: it can be opened another time.
+    /// Returns a log on which no replica was started, so that the group can be opened later.
     func putBack(_ group: UInt64, _ storage: any ReplicaStorage & Sendable, _ origin: Origin) {
         if case .known = origin, let log = storage as? WALRaftStorage {
             recovered.putBack(log)
@@ -126,7 +127,7 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
         body()
     }
 
-    /// The group runs, or could not be started: then its part of the log is kept as it is.
+    /// Ends a start; if it failed (`watch` is nil), the group's part of the log stays pinned.
     func ended(_ group: UInt64, _ watch: LeaderWatch?) {
         defer { startEnded() }
         guard let watch else { return }
@@ -136,7 +137,7 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
 
     // MARK: Reclaiming the WAL
 
-    /// Groups that cannot go on are kept, and moved out of the way of the others.
+    /// Rewrites the refused groups to newer files, so that they do not block reclaiming.
     func pinnedGroupsKeepFiles(below file: UInt64) {
         home.execute { [self] in
             let refused = recovered.refused
@@ -149,16 +150,16 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
                 let isDone = refused.allSatisfy { $0.oldestFile >= file }
                 home.execute { [self] in
                     isRewriting = false
-                    // The target may have risen, or another group been refused, meanwhile.
+                    // Meanwhile the target may have risen, or another group may have been refused.
                     if isDone { reclaimer.reclaim(below: file) }
                 }
             }
         }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// No group is started and no WAL file released from now on; `false` if that was said before.
+    /// Stops starting groups and releasing WAL files; returns `false` if already closed.
     func close() -> Bool {
         reclaimer.stop()
         defer { isClosed = true }

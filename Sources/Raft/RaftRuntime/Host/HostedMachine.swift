@@ -3,10 +3,10 @@ import Platform
 import Raft
 import WriteAheadLog
 
-/// A state machine in memory, whose state the host keeps in images on the disk.
+/// Wraps an in-memory state machine, and persists its state as images on disk.
 ///
-/// An image is written before the log it replaces is dropped, and before a snapshot counts as
-/// taken over; the log goes on from the latest one.
+/// An image is written before the log that it replaces is dropped, and before a received snapshot
+/// counts as installed. The log continues from the latest image.
 final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Sendable {
     // Unchecked: confined to the loop of its group.
     typealias Completion = (Result<LogIndex, RaftError>) -> Void
@@ -19,7 +19,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
     weak var replica: PartitionReplica?
     private var isWriting = false
     private var isInstalling = false
-    /// Why what is installed is not there yet.
+    /// The error that has so far prevented the snapshot's installation.
     private var obstacle: FileError?
     private var waiting: [Completion] = []
     /// `nil` for a group in the WAL.
@@ -41,7 +41,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         self.loop = loop
     }
 
-    // MARK: The machine's own
+    // MARK: StateMachine
 
     var lastApplied: LogIndex { machine.lastApplied }
 
@@ -66,17 +66,18 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         if !isWriting, budget?.takeDueCompaction() == true { compact() }
     }
 
-    /// Whether the log has space for a proposal; if not, it is compacted.
+    /// Returns whether the log has space for a proposal, and starts a compaction if not.
     func admitsProposal() -> Bool {
         guard budget?.isExhausted == true else { return true }
         compact()
         return false
     }
 
-    /// Makes what is applied durable, then drops the log up to there; `completion` gets where the
-    /// log starts after.
+    /// Writes an image of the applied state, then drops the log up to that index.
+    ///
+    /// `completion` receives the index after which the log starts.
     func compact(_ completion: Completion? = nil) {
-        // After a snapshot that it could not take over, its state may be half of that.
+        // After a failed restore, the state machine may hold only part of a snapshot.
         guard let replica, !replica.isStopped, !replica.hasFailed else {
             completion?(.failure(.stopped))
             return
@@ -86,7 +87,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
             return
         }
         if let completion { waiting.append(completion) }
-        // While a snapshot is taken over, an image of what it replaces must not be written over it.
+        // During an installation, an image of the old state must not overwrite the new image.
         guard !isWriting && !isInstalling else { return }
         let index = machine.lastApplied
         guard index > replica.storage.base.index else {
@@ -123,7 +124,8 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         }
     }
 
-    /// The other groups must not wait for the log's files: what this one needs of them is moved.
+    /// Handles a failed image write by having the group's entries moved, so old WAL files are
+    /// freed.
     private func failed(_ error: any Error, _ replica: PartitionReplica) {
         if replica.flushPressure == .normal {
             Logger("raft").error(
@@ -141,7 +143,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         for completion in all { completion(result) }
     }
 
-    /// Comes back to the loop once the image is durable.
+    /// Writes the image on the worker, and calls `completion` on the loop once it is durable.
     private func write(
         _ image: GroupImage,
         _ completion: @escaping (Result<Void, FileError>) -> Void
@@ -159,7 +161,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         }
     }
 
-    // MARK: Taking a snapshot over
+    // MARK: Installing a snapshot
 
     func makeSnapshotSink(_ metadata: SnapshotMetadata) throws -> any SnapshotSink {
         HostedSink(metadata) { [self] content, completion in
@@ -175,7 +177,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
         write(image) { [self] result in
             obstacle = nil
             if case .failure(let error) = result {
-                // It is tried again; no image of what was before is written meanwhile.
+                // The installation is retried, and no image of the old state is written meanwhile.
                 obstacle = error
                 finish(.failure(.snapshotFailed("\(error)")))
                 return completion(.failure(error))
@@ -188,7 +190,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
     }
 }
 
-/// Gathers a snapshot in memory until it is whole.
+/// Collects a snapshot in memory until it is complete.
 private final class HostedSink: SnapshotSink {
     typealias Completion = @Sendable (Result<Void, any Error>) -> Void
 

@@ -1,6 +1,6 @@
 import Raft
 
-/// Who waits for news of a group's leader.
+/// The callers that wait for a group's leader, and the listener for leader changes.
 final class LeaderWatch: @unchecked Sendable {
     // Unchecked: confined to the loop of its group.
     typealias Waiter = (Result<ReplicaID, RaftError>) -> Void
@@ -35,7 +35,7 @@ final class LeaderWatch: @unchecked Sendable {
         resume(with: .success(leader))
     }
 
-    /// The replica takes no further part.
+    /// Fails all current and future waiters, because the replica has stopped or failed.
     func ended(_ error: RaftError) {
         end = error
         resume(with: .failure(error))

@@ -1,9 +1,9 @@
-/// Decides when a group on a program's storage is compacted, which the WAL decides for the others.
+/// Decides when to compact a group on a program's storage; the WAL decides for other groups.
 ///
 /// It counts applied entries, so the replay after a restart restores the count.
 struct LogBudget {
     private let limit: Int
-    /// Of the applied entries that no image holds yet.
+    /// The size of the applied entries that no image covers yet.
     private(set) var bytes = 0
     private var nextCompaction: Int
 
@@ -17,14 +17,14 @@ struct LogBudget {
 
     mutating func applied(_ count: Int) { bytes += count }
 
-    /// Whether to compact now; if that fails, the next try is due an eighth of the limit later.
+    /// Returns whether to compact now; a retry is due after another eighth of the limit.
     mutating func takeDueCompaction() -> Bool {
         guard bytes >= nextCompaction else { return false }
         nextCompaction = bytes + limit / 8
         return true
     }
 
-    /// An image holds the first `count` of the bytes.
+    /// Records that an image covers the first `count` bytes.
     mutating func compacted(_ count: Int) {
         bytes = max(0, bytes - count)
         nextCompaction = limit / 2

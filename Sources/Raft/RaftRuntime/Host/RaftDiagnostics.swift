@@ -1,13 +1,14 @@
 import Platform
 
-/// What the library says on standard error: a line for what an operator should know, never one for
-/// each request.
+/// Controls the library's logging to standard error.
+///
+/// The library logs events that an operator should know of, and never individual requests.
 public enum RaftDiagnostics {
     public enum Level: Sendable {
         case debug, info, warning, error
     }
 
-    /// Lines below this level are not written; `info` unless set.
+    /// Sets the minimum level that is logged; the default is `info`.
     public static func setLevel(_ level: Level) {
         let minimum: Logger.Level =
             switch level {

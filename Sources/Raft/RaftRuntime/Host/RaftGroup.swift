@@ -2,12 +2,13 @@ public import Bytes
 import Platform
 public import Raft
 
-/// A host's replica of one group, as the program that embeds it uses it: from any task.
+/// A handle to a host's replica of one group, which can be used from any task.
 ///
-/// Proposals and changes of leader or members are the leader's business; on another replica they
-/// end with ``RaftError/notLeader(leader:)``, which names whom to ask. Reads work on any replica.
+/// Only the leader accepts proposals, leadership transfers and membership changes. On another
+/// replica they throw ``RaftError/notLeader(leader:)``, which names the leader. Reads work on any
+/// replica.
 public final class RaftGroup<Machine: StateMachine>: Sendable {
-    /// The group's number, the same on all its replicas.
+    /// The group's id, which is the same on all its replicas.
     public let id: UInt64
     private let replica: PartitionReplica
     private let hosted: HostedMachine<Machine>
@@ -32,29 +33,30 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
 
     // MARK: Writing
 
-    /// Bytes that one command may have: 64 MiB.
+    /// The maximum size of a command, 64 MiB.
     public static var maxCommandBytes: Int { 64 << 20 }
 
-    /// Has a command applied on every replica; returns what the state machine answered here.
+    /// Replicates a command, and returns the result of applying it on this replica.
     ///
-    /// It is then durable on a majority. After ``RaftError/outcomeUnknown`` and after a timeout of
-    /// the caller's own it may yet be applied: whoever repeats it needs a state machine that knows
-    /// what it has seen.
+    /// When the call returns, the command is durable on a majority. After
+    /// ``RaftError/outcomeUnknown`` or a timeout in the caller, the command may still be applied,
+    /// so a caller that retries needs a state machine that detects duplicates.
     ///
-    /// - Parameter command: Bytes that only the state machine understands, at most
-    ///   ``maxCommandBytes``; empty ones change nothing.
-    /// - Returns: The answer of ``StateMachine/apply(_:)``.
-    /// - Throws: ``RaftError/notLeader(leader:)``, ``RaftError/overloaded`` (try again),
-    ///   ``RaftError/tooLarge(limit:)``, ``RaftError/outcomeUnknown``, or why the replica takes no part any more.
+    /// - Parameter command: Bytes that only the state machine interprets, at most
+    ///   ``maxCommandBytes``. An empty command changes nothing.
+    /// - Returns: The result of ``StateMachine/apply(_:)``.
+    /// - Throws: ``RaftError/notLeader(leader:)``, ``RaftError/overloaded`` (retriable),
+    ///   ``RaftError/tooLarge(limit:)``, ``RaftError/outcomeUnknown``, or the error with which the
+    ///   replica stopped.
     public func propose(_ command: ByteSlice) async throws(RaftError) -> ByteSlice {
-        // No frame carries more, and the group would stop at it for good.
+        // A larger entry fits in no frame, and would block the group permanently.
         guard command.count <= Self.maxCommandBytes else {
             throw .tooLarge(limit: Self.maxCommandBytes)
         }
         guard replica.walStorage == nil || !host.isLogFull else { throw .overloaded }
         let result: Result<ByteSlice, RaftError> = await withUnsafeContinuation { continuation in
             loop.execute { [replica, hosted] in
-                // A replica that has ended says why.
+                // A stopped or failed replica reports its own error instead.
                 guard replica.isStopped || replica.hasFailed || hosted.admitsProposal() else {
                     return continuation.resume(returning: .failure(.overloaded))
                 }
@@ -66,13 +68,14 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
 
     // MARK: Reading
 
-    /// Reads the state machine, linearizably: all that was committed when this was called is there.
+    /// Performs a linearizable read, which sees every command committed before the call.
     ///
-    /// A follower asks its leader. `body` runs on the group's event loop: it must not block.
+    /// A follower gets the read index from its leader. `body` runs on the group's event loop and
+    /// must not block.
     ///
-    /// - Parameter body: Reads what it needs, and changes nothing.
-    /// - Returns: What `body` returned.
-    /// - Throws: ``RaftError/notLeader(leader:)`` while there is no leader to ask;
+    /// - Parameter body: A closure that reads the state machine without changing it.
+    /// - Returns: The result of `body`.
+    /// - Throws: ``RaftError/notLeader(leader:)`` if no leader is known;
     ///   ``RaftError/timedOut`` after `RaftConfig.readTimeoutMilliseconds`.
     public func read<Value: Sendable>(
         _ body: @escaping @Sendable (Machine) -> Value
@@ -87,17 +90,17 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
         return try result.get()
     }
 
-    /// Reads the state machine as it is on this replica, which may be behind.
+    /// Reads this replica's state machine, which may be stale.
     public func readLocally<Value: Sendable>(
         _ body: @escaping @Sendable (Machine) -> Value
     ) async -> Value {
         await loop.run { [hosted] in body(hosted.machine) }
     }
 
-    /// Waits until everything that was committed when this was called is applied here.
+    /// Waits until this replica has applied every entry that was committed before the call.
     ///
-    /// - Returns: The last entry applied by then.
-    /// - Throws: Like ``read(_:)``.
+    /// - Returns: The index of the last entry applied by then.
+    /// - Throws: The same errors as ``read(_:)``.
     public func readIndex() async throws(RaftError) -> LogIndex {
         let result: Result<LogIndex, RaftError> = await withUnsafeContinuation { continuation in
             loop.execute { [replica] in
@@ -114,9 +117,9 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
         get async { await loop.run { [replica] in replica.info } }
     }
 
-    /// The leader as this replica knows it; waits until there is one.
+    /// Returns the leader that this replica knows, waiting until there is one.
     ///
-    /// - Throws: Why the replica takes no part any more.
+    /// - Throws: The error with which the replica stopped.
     public func leader() async throws(RaftError) -> ReplicaID {
         let result: Result<ReplicaID, RaftError> = await withUnsafeContinuation { continuation in
             loop.execute { [watch] in watch.wait { continuation.resume(returning: $0) } }
@@ -124,21 +127,23 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
         return try result.get()
     }
 
-    /// Has `listener` called on the group's event loop, now and whenever another replica is known
-    /// to lead, or none; takes the place of the listener before.
+    /// Sets the closure that is called whenever the known leader changes or is lost.
+    ///
+    /// `listener` runs on the group's event loop, first with the current leader. It replaces any
+    /// previous listener.
     public func onLeaderChange(
         _ listener: @escaping @Sendable (_ leader: ReplicaID?, _ term: Term) -> Void
     ) {
         loop.execute { [watch] in watch.listen(listener) }
     }
 
-    /// Has this replica stand for election at once, instead of waiting for a leader to show up.
+    /// Starts an election at once, without waiting for the election timeout.
     public func campaign() { loop.execute { [replica] in replica.campaign() } }
 
-    /// Hands leadership to another voter, once that has the whole log.
+    /// Transfers leadership to another voter, once that voter has the whole log.
     ///
-    /// Returns when that has begun. Proposals are refused meanwhile, and taken again after an
-    /// election timeout if it fails.
+    /// The call returns when the transfer has begun. Proposals are refused during the transfer, and
+    /// accepted again after an election timeout if it fails.
     public func transferLeadership(to target: ReplicaID) async throws(RaftError) {
         try await onLoop { (replica) throws(RaftError) in
             try replica.transferLeadership(to: target)
@@ -147,12 +152,13 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
 
     // MARK: Members
 
-    /// Changes who belongs to the group; returns once the change is applied here, and a joint
-    /// configuration that ends by itself is left.
+    /// Changes the group's membership, one change at a time.
     ///
-    /// One change at a time. The host of a new member must have joined the group
-    /// (``RaftHost/joinGroup(_:stateMachine:)``), and all must know its address. What leaves two
-    /// voters is always done jointly: it is through once both have all that was committed.
+    /// The call returns once this replica has applied the change and left any automatic joint
+    /// configuration. The host of a new member must have joined the group
+    /// (``RaftHost/joinGroup(_:stateMachine:)``), and all hosts must know its address. A change
+    /// that results in two voters is always joint, and completes once both have every committed
+    /// entry.
     public func changeMembership(_ change: ConfigurationChange) async throws(RaftError) {
         try await onLoop { (replica) async throws(RaftError) in
             try await replica.changeMembership(change)
@@ -175,11 +181,12 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
 
     // MARK: The log
 
-    /// Writes the state to an image and drops the log up to there; hosts do it by themselves when
-    /// the log takes half of its space.
+    /// Writes the state to an image, and drops the log up to the image's index.
     ///
-    /// - Returns: The entry the log now starts after.
-    /// - Throws: ``RaftError/snapshotFailed(_:)`` if the image could not be made or written.
+    /// A host does this automatically when the log reaches half of its size limit.
+    ///
+    /// - Returns: The index after which the log starts.
+    /// - Throws: ``RaftError/snapshotFailed(_:)`` if the image could not be created or written.
     @discardableResult
     public func compact() async throws(RaftError) -> LogIndex {
         let result: Result<LogIndex, RaftError> = await withUnsafeContinuation { continuation in

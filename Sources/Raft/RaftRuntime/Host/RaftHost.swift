@@ -4,22 +4,23 @@ public import Raft
 import Synchronization
 import WriteAheadLog
 
-/// A node's seat in a cluster: one write-ahead log, connections to the other nodes, and replicas of
-/// as many groups as the program likes.
+/// One node of a cluster, with its write-ahead log, its peer connections and its replicas.
+///
+/// A host runs replicas of any number of groups.
 ///
 /// | step | call |
 /// |---|---|
-/// | open | ``open(_:on:)`` |
-/// | meet the others | ``setPeers(_:)``, again whenever one comes, goes or moves |
-/// | make a group, once, on each of its first voters | ``createGroup(_:voters:stateMachine:)`` |
-/// | after a restart | ``openGroup(_:stateMachine:)`` |
-/// | on a node that is to become a member | ``joinGroup(_:stateMachine:)`` |
-/// | with a ``RaftLogStorage`` of your own | the same three, with `storage:` |
-/// | end | ``close()``, exactly once |
+/// | open the host | ``open(_:on:)`` |
+/// | set the peers | ``setPeers(_:)``, again whenever a node is added, removed or moved |
+/// | create a group, once, on each initial voter | ``createGroup(_:voters:stateMachine:)`` |
+/// | reopen a group after a restart | ``openGroup(_:stateMachine:)`` |
+/// | prepare a node to be added to a group | ``joinGroup(_:stateMachine:)`` |
+/// | use your own ``RaftLogStorage`` | the same three, with `storage:` |
+/// | close the host | ``close()``, exactly once |
 public final class RaftHost: Sendable {
-    /// This node.
+    /// The id of this node.
     public let node: ReplicaID
-    /// Where other nodes reach this one; `nil` without a network.
+    /// The address at which other nodes reach this one, or `nil` without a network.
     public let address: String?
     private let files: HostFiles
     private let log: OpenedLog
@@ -47,13 +48,13 @@ public final class RaftHost: Sendable {
 
     // MARK: Opening
 
-    /// Recovers the log of a directory and joins the network.
+    /// Recovers the log in the configured directory and starts the transport.
     ///
     /// - Parameters:
-    ///   - configuration: Who the host is, and where its data is.
-    ///   - threads: Its event loops, shared with the other hosts of the program.
-    /// - Returns: A host without groups: whatever its log knows waits to be opened.
-    /// - Throws: ``RaftHostError``; nothing is left open then.
+    ///   - configuration: The host's identity, directory and settings.
+    ///   - threads: The event loops, which all hosts of a program share.
+    /// - Returns: A host with no running groups; the recovered groups must be opened.
+    /// - Throws: ``RaftHostError``, in which case nothing is left open.
     public static func open(
         _ configuration: RaftHostConfiguration,
         on threads: RaftThreads
@@ -85,10 +86,10 @@ public final class RaftHost: Sendable {
 
     // MARK: Peers
 
-    /// The nodes of the cluster and where they listen; this one may be among them.
+    /// Sets the nodes of the cluster and their addresses, which may include this node.
     ///
-    /// - Parameter addresses: All of them each time: who is no longer named is forgotten.
-    /// - Throws: ``RaftHostError/invalidConfiguration(_:)`` for an address that cannot be read.
+    /// - Parameter addresses: The complete list; a node that is missing from it is forgotten.
+    /// - Throws: ``RaftHostError/invalidConfiguration(_:)`` if an address cannot be parsed.
     public func setPeers(_ addresses: [ReplicaID: String]) throws(RaftHostError) {
         let others = addresses.filter { $0.key != node }
         try transport?.setPeers(others)
@@ -97,24 +98,25 @@ public final class RaftHost: Sendable {
 
     // MARK: Groups
 
-    /// Groups this host knows, on any storage, that were not opened yet, by rising number.
+    /// The ids of the known groups, on any storage, that have not been opened, in ascending order.
     ///
-    /// Their part of the log is kept until they are.
+    /// Their part of the log is kept until they are opened.
     public var dormantGroups: [UInt64] {
         get async { await groups.home.run { [groups] in groups.dormant } }
     }
 
-    /// Makes a group, once and for all: on each of its first voters, with the same list of them.
+    /// Creates a group; call this only once on each initial voter, with the same list of voters.
     ///
-    /// A group of one leads at once; others elect a leader as soon as a majority is there.
+    /// A single voter leads at once. Several voters elect a leader as soon as a majority is
+    /// running.
     ///
     /// - Parameters:
-    ///   - id: A number that no other group of the cluster ever had.
-    ///   - voters: The replicas the group starts with, this node's among them.
-    ///   - stateMachine: Makes it, empty; called on the group's event loop.
-    /// - Returns: The group, once its replica takes part.
-    /// - Throws: ``RaftHostError/groupExists(_:)`` if the log knows it;
-    ///   ``RaftHostError/groupLost(_:_:)`` if it does not, and there is an image of the group.
+    ///   - id: A group id that was never used in this cluster.
+    ///   - voters: The initial voters, including this node.
+    ///   - stateMachine: Creates an empty state machine; called on the group's event loop.
+    /// - Returns: The group, once its replica is running.
+    /// - Throws: ``RaftHostError/groupExists(_:)`` if the log has the group;
+    ///   ``RaftHostError/groupLost(_:_:)`` if it does not, but an image of the group exists.
     public func createGroup<Machine: StateMachine>(
         _ id: UInt64,
         voters: [ReplicaID],
@@ -123,17 +125,17 @@ public final class RaftHost: Sendable {
         try await start(id, .new(voters: voters), stateMachine)
     }
 
-    /// Takes a replica up again that was here before.
+    /// Reopens this node's existing replica of a group.
     ///
-    /// On a directory that was lost there is none: a replica that forgot its votes and entries must
-    /// not come back under its old id. Remove it from its groups and join with a new one.
+    /// If the directory was lost, there is no replica to reopen. A replica that lost its votes and
+    /// entries must not return under its old id: remove it from its groups and join with a new id.
     ///
     /// - Parameters:
-    ///   - id: The group's number.
-    ///   - stateMachine: Makes it, empty; called on the group's event loop. What it held is brought
-    ///     back from the last image and the log.
-    /// - Returns: The group, once its replica takes part.
-    /// - Throws: ``RaftHostError/unknownGroup(_:)`` if the log does not know it.
+    ///   - id: The group's id.
+    ///   - stateMachine: Creates an empty state machine; called on the group's event loop. The host
+    ///     restores its state from the last image and the log.
+    /// - Returns: The group, once its replica is running.
+    /// - Throws: ``RaftHostError/unknownGroup(_:)`` if the log does not have the group.
     public func openGroup<Machine: StateMachine>(
         _ id: UInt64,
         stateMachine: @escaping @Sendable () -> Machine
@@ -141,14 +143,13 @@ public final class RaftHost: Sendable {
         try await start(id, .known, stateMachine)
     }
 
-    /// Starts a replica that waits to be made a member by a group's leader, and to be brought all
-    /// it holds.
+    /// Starts an empty replica, which waits for the group's leader to add it and send it the state.
     ///
     /// - Parameters:
-    ///   - id: The group's number.
-    ///   - stateMachine: Makes it, empty; called on the group's event loop.
-    /// - Returns: The group, which nobody leads yet as far as this replica knows.
-    /// - Throws: ``RaftHostError/groupExists(_:)`` if the log knows it.
+    ///   - id: The group's id.
+    ///   - stateMachine: Creates an empty state machine; called on the group's event loop.
+    /// - Returns: The group, whose leader this replica does not know yet.
+    /// - Throws: ``RaftHostError/groupExists(_:)`` if the log has the group.
     public func joinGroup<Machine: StateMachine>(
         _ id: UInt64,
         stateMachine: @escaping @Sendable () -> Machine
@@ -156,18 +157,18 @@ public final class RaftHost: Sendable {
         try await start(id, .joining, stateMachine)
     }
 
-    // MARK: Groups on a storage of their own
+    // MARK: Groups with their own storage
 
     /// Like ``createGroup(_:voters:stateMachine:)``, with the group's log in `storage`.
     ///
-    /// The host keeps the group's snapshots, and remembers that the group exists.
+    /// The host keeps the group's snapshots, and records that the group exists.
     ///
     /// - Parameters:
-    ///   - id: A number that no other group of the cluster ever had.
-    ///   - voters: The replicas the group starts with, this node's among them.
-    ///   - storage: Empty, and for this group alone; the host sets its membership.
-    ///   - stateMachine: Makes it, empty; called on the group's event loop.
-    /// - Returns: The group, once its replica takes part.
+    ///   - id: A group id that was never used in this cluster.
+    ///   - voters: The initial voters, including this node.
+    ///   - storage: An empty storage for this group only; the host sets its membership.
+    ///   - stateMachine: Creates an empty state machine; called on the group's event loop.
+    /// - Returns: The group, once its replica is running.
     /// - Throws: ``RaftHostError/groupExists(_:)`` if the host knows the group;
     ///   ``RaftHostError/invalidConfiguration(_:)`` if the storage is not empty.
     public func createGroup<Machine: StateMachine>(
@@ -182,10 +183,10 @@ public final class RaftHost: Sendable {
     /// Like ``openGroup(_:stateMachine:)``, for a group whose log is in `storage`.
     ///
     /// - Parameters:
-    ///   - id: The group's number.
-    ///   - storage: The one it was created or joined with, reopened.
-    ///   - stateMachine: Makes it, empty; called on the group's event loop.
-    /// - Returns: The group, once its replica takes part.
+    ///   - id: The group's id.
+    ///   - storage: The reopened storage with which the group was created or joined.
+    ///   - stateMachine: Creates an empty state machine; called on the group's event loop.
+    /// - Returns: The group, once its replica is running.
     /// - Throws: ``RaftHostError/unknownGroup(_:)`` if the host does not know the group;
     ///   ``RaftHostError/groupLost(_:_:)`` if the storage is empty.
     public func openGroup<Machine: StateMachine>(
@@ -199,11 +200,11 @@ public final class RaftHost: Sendable {
     /// Like ``joinGroup(_:stateMachine:)``, with the group's log in `storage`.
     ///
     /// - Parameters:
-    ///   - id: The group's number.
-    ///   - storage: Empty, and for this group alone.
-    ///   - stateMachine: Makes it, empty; called on the group's event loop.
-    /// - Returns: The group, which nobody leads yet as far as this replica knows.
-    /// - Throws: Like ``createGroup(_:voters:storage:stateMachine:)``.
+    ///   - id: The group's id.
+    ///   - storage: An empty storage for this group only.
+    ///   - stateMachine: Creates an empty state machine; called on the group's event loop.
+    /// - Returns: The group, whose leader this replica does not know yet.
+    /// - Throws: The same errors as ``createGroup(_:voters:storage:stateMachine:)``.
     public func joinGroup<Machine: StateMachine>(
         _ id: UInt64,
         storage: sending any RaftLogStorage,
@@ -234,7 +235,8 @@ public final class RaftHost: Sendable {
             switch origin {
             case .known: image = try await loadImage(of: id)
             case .new:
-                // Whoever was here has promised something, which went with the log.
+                // An image without a log means that an earlier replica's votes and acknowledgements
+                // are lost.
                 guard try await loadImage(of: id) == nil else {
                     throw .groupLost(id, "its image is here, and its log is gone")
                 }
@@ -267,7 +269,7 @@ public final class RaftHost: Sendable {
         let watch = (try? result.get())?.watch
         await groups.home.run { groups.ended(id, watch) }
         let started = try result.get()
-        // One that is alone leads after one write, of which the caller need not know.
+        // A single voter leads after one write, so wait for it instead of making the caller retry.
         if started.isAlone { _ = try? await started.group.leader() }
         return started.group
     }
@@ -280,18 +282,18 @@ public final class RaftHost: Sendable {
         return try loaded.get()
     }
 
-    /// Whether proposals must wait until groups were compacted, or the disk has room.
+    /// Whether proposals must wait for a compaction or for free disk space.
     var isLogFull: Bool { log.wal.pressure.admission(of: .produce) >= .wait }
 
     // MARK: Closing
 
-    /// Ends all replicas, closes the connections and the log.
+    /// Stops all replicas, and closes the connections and the log.
     ///
-    /// To the other nodes it looks as if this one had died: hand leadership over first where that
-    /// matters. What was proposed and not yet answered ends with ``RaftError/outcomeUnknown``.
+    /// To the other nodes this looks like a crash, so transfer leadership first if that matters.
+    /// Pending proposals fail with ``RaftError/outcomeUnknown``.
     ///
-    /// - Throws: ``RaftHostError/storage(_:)`` if the end of the log could not be written; whatever
-    ///   was acknowledged is durable all the same.
+    /// - Throws: ``RaftHostError/storage(_:)`` if the end of the log could not be written.
+    ///   Everything that was acknowledged is still durable.
     public func close() async throws(RaftHostError) {
         let groups = groups
         guard await groups.home.run({ groups.close() }) else { throw .closed }
@@ -307,7 +309,7 @@ public final class RaftHost: Sendable {
                 for replica in replicas { replica.stop() }
                 return replicas.compactMap { $0.storage as? ExternalLogStorage }
             }
-            // The program may reopen them as soon as this returns.
+            // The program may reopen its storages as soon as `close` returns.
             for storage in external { await storage.waitForSync() }
         }
         for entry in watches { await entry.loop.run { entry.watch.ended(.stopped) } }
@@ -319,7 +321,7 @@ public final class RaftHost: Sendable {
             failure = .storage(error.description)
         }
         await workers.images.run {}
-        // What it has finished comes back to the loops, and needs the managers there.
+        // The worker's completions run on the loops, and need the managers to still exist.
         for manager in managers { await manager.loop.run {} }
         workers.stop()
         log.lock.release()

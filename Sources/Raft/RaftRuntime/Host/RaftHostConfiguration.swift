@@ -1,21 +1,24 @@
 public import Raft
 
-/// Who a host is, where it keeps its log, and how it reaches the others.
+/// The identity, directory, network and settings of a ``RaftHost``.
 public struct RaftHostConfiguration: Sendable {
-    /// Nodes of other clusters are refused; at most 255 bytes of UTF-8, no line breaks.
-    public var cluster: String
-    /// This node, and its replica in every group; never 0.
-    public var node: ReplicaID
-    /// Made if it does not exist; one host has it for itself.
-    public var directory: String
-    /// To the other nodes; `nil`: every group has one replica, this one.
-    public var network: (any RaftNetwork)?
-    /// The same on all nodes of a cluster.
-    public var raft = RaftConfig()
-    /// Bytes the write-ahead log may take; at least twice `logFileBytes`.
+    /// The cluster's name: at most 255 bytes of UTF-8, without line breaks.
     ///
-    /// At half of it groups are compacted, and beyond it proposals are refused until that is done.
-    /// Each group with a ``RaftLogStorage`` of its own has the same limit for itself.
+    /// Nodes of other clusters are refused.
+    public var cluster: String
+    /// The id of this node, which is also its replica id in every group; never 0.
+    public var node: ReplicaID
+    /// The data directory, which is created if necessary and used by only one host.
+    public var directory: String
+    /// The network to the other nodes, or `nil` if every group has only this replica.
+    public var network: (any RaftNetwork)?
+    /// The Raft settings, which must be the same on all nodes of a cluster.
+    public var raft = RaftConfig()
+    /// The size limit of the write-ahead log in bytes; at least twice `logFileBytes`.
+    ///
+    /// Groups are compacted at half the limit. Above the limit, proposals are refused until
+    /// compaction has finished. The same limit applies separately to each group that has its own
+    /// ``RaftLogStorage``.
     public var logBytes = 1 << 30
     /// Size of a file of the write-ahead log in bytes; from 64 KiB to 1 GiB.
     public var logFileBytes = 64 << 20
@@ -32,7 +35,7 @@ public struct RaftHostConfiguration: Sendable {
         self.network = network
     }
 
-    /// Checks that the settings make sense, alone and together.
+    /// Checks that the settings are in range and consistent with each other.
     public func validate() throws(RaftHostError) {
         do {
             try raft.validate()

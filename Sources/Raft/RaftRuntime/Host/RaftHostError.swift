@@ -1,4 +1,4 @@
-/// Why a host could not be opened, or a group not started.
+/// The reason why a host could not be opened or a group could not be started.
 public enum RaftHostError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A setting cannot be used.
     case invalidConfiguration(String)
@@ -6,16 +6,15 @@ public enum RaftHostError: Error, Equatable, Sendable, CustomStringConvertible {
     case directoryInUse(String)
     /// The directory belongs to another node or cluster.
     case foreignDirectory(String)
-    /// The disk refused, or what is on it cannot be trusted; says what to do where there is
-    /// something.
+    /// A disk operation failed or the stored data is damaged; the text gives any remedy.
     case storage(String)
     /// The transport could not start.
     case network(String)
-    /// The log of this host knows nothing of the group.
+    /// This host's log has no record of the group.
     case unknownGroup(UInt64)
-    /// The group was started before, or its log is there already.
+    /// The group is already running, or its log already exists.
     case groupExists(UInt64)
-    /// This replica lost what no other replica has; says what it was.
+    /// This replica has lost data that no other replica has; the text describes the loss.
     case groupLost(UInt64, String)
     /// The host is closed.
     case closed

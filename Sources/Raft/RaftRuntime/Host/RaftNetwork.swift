@@ -1,32 +1,32 @@
 public import Raft
 
-/// How a host reaches the other nodes of its cluster.
+/// A factory for the transport over which a host reaches the other nodes of its cluster.
 public protocol RaftNetwork: Sendable {
-    /// Makes a transport that has not started yet; called once by each host.
+    /// Creates a transport that is not started yet; each host calls this once.
     func makeTransport(for seat: HostSeat) throws(RaftHostError) -> any HostTransport
 }
 
-/// A transport with a life of its own, which a host starts and stops.
+/// A transport that a host starts and stops.
 public protocol HostTransport: RaftTransport {
-    /// Begins to take frames in, and to send to the peers it is told of.
+    /// Starts receiving frames, and sending frames to the configured peers.
     ///
-    /// - Parameter delegate: Kept until ``stop()``.
-    /// - Returns: The address other nodes reach this one at.
-    /// - Throws: ``RaftHostError/network(_:)`` if it cannot listen.
+    /// - Parameter delegate: The receiver of frames, which is retained until ``stop()``.
+    /// - Returns: The address at which other nodes reach this one.
+    /// - Throws: ``RaftHostError/network(_:)`` if the transport cannot listen.
     func start(delegate: any RaftTransportDelegate) async throws(RaftHostError) -> String
 
-    /// The other nodes and their addresses; those that are no longer there are forgotten.
+    /// Sets the other nodes and their addresses, and forgets the nodes that are not listed.
     func setPeers(_ addresses: [ReplicaID: String]) throws(RaftHostError)
 
-    /// Ends; when it returns the delegate is not called any more.
+    /// Stops the transport; the delegate is not called after this returns.
     func stop() async
 }
 
-/// Whose transport it is.
+/// The identity and threads of the host for which a transport is created.
 public struct HostSeat: Sendable {
     public let cluster: String
     public let node: ReplicaID
-    /// When this life of the node began, in nanoseconds of the wall clock.
+    /// The time at which the host was opened, in wall-clock nanoseconds.
     public let incarnation: UInt64
     public let threads: RaftThreads
 }

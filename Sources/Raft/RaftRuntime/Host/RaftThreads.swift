@@ -1,16 +1,17 @@
 package import Platform
 
-/// The event loops that hosts run on.
+/// The event loops on which hosts run.
 ///
-/// They live as long as the process, so a program makes them once and has all its hosts share them.
-/// Groups are spread over the loops; each lives on one for good. Blocking work, writes of the log
-/// among it, runs on threads that each ``RaftHost`` has for itself.
+/// The loops run until the process exits, so create one instance and share it among all hosts.
+/// Groups are spread over the loops, and each group stays on its loop. Blocking work, including log
+/// writes, runs on separate threads that each ``RaftHost`` owns.
 public final class RaftThreads: Sendable {
     package let platform: any HostPlatform
 
     /// Starts the threads.
     ///
-    /// - Parameter eventLoops: How many, at least 1; more than there are processors gain nothing.
+    /// - Parameter eventLoops: The number of loops, at least 1. More loops than processors bring no
+    ///   gain.
     public convenience init(eventLoops: Int = 1) {
         self.init(RealPlatform(loopCount: eventLoops))
     }
@@ -21,7 +22,7 @@ public final class RaftThreads: Sendable {
 }
 
 extension EventLoop {
-    /// Runs `body` on the loop, in its turn, and comes back with the result.
+    /// Runs `body` on the loop, after the work already queued, and returns its result.
     package func run<T: Sendable>(_ body: @escaping @Sendable () -> T) async -> T {
         await withUnsafeContinuation { continuation in
             execute { continuation.resume(returning: body()) }

@@ -1,28 +1,29 @@
 import Raft
 
-/// Which of the other nodes live, by the beats they exchange: one a peer and tick, whatever the
-/// number of groups.
+/// Tracks which other nodes are alive, from one node heartbeat per peer and tick.
 ///
-/// | a peer | means |
+/// The cost is independent of the number of groups.
+///
+/// | peer state | meaning |
 /// |---|---|
-/// | is heard | a beat of it arrived within the last `timeout` ticks |
-/// | is linked | it is heard, and answers beats of ours of the last `timeout` ticks |
-/// | restarted | its beats carry another incarnation than before |
-/// | returned | it is linked again, after it was not or what was sent to it may be lost |
+/// | responsive | one of its heartbeats arrived within the last `timeout` ticks |
+/// | linked | it is responsive, and has acknowledged one of our last `timeout` heartbeats |
+/// | restarted | its heartbeats carry a new incarnation |
+/// | returned | it is linked again, after it was unlinked or frames to it may have been lost |
 ///
-/// A leader counts on peers that are linked: one that does not hear it would elect another.
-/// Followers count on a leader that is heard.
+/// A leader counts only on linked peers, because a peer that does not receive its heartbeats would
+/// elect another leader. Followers need only a responsive leader.
 struct NodeLiveness {
     private struct Peer {
         let id: ReplicaID
         var sequence: UInt64 = 0
-        /// The last beat received.
+        /// The sequence number of the last heartbeat received from the peer.
         var received: UInt64 = 0
-        /// The last of our beats it has answered.
+        /// The sequence number of our last heartbeat that the peer has acknowledged.
         var acknowledged: UInt64 = 0
         var incarnation: UInt64?
         var lastContact: UInt64?
-        /// Beats up to here may be lost, and what else was sent before.
+        /// Our heartbeats up to this sequence number, and any earlier frames, may have been lost.
         var doubtful: UInt64?
     }
 
@@ -37,7 +38,7 @@ struct NodeLiveness {
     private var ticks: UInt64 = 0
     private var peers: [Peer] = []
     private var published = PeerView()
-    /// The peers of which more than one life was heard in this life of the node.
+    /// The peers that have restarted since this node started.
     private(set) var restartedPeers: Set<ReplicaID> = []
 
     init(incarnation: UInt64, timeout: Int) {
@@ -45,7 +46,7 @@ struct NodeLiveness {
         self.timeout = UInt64(timeout)
     }
 
-    /// The peers that are heard, each with its incarnation.
+    /// The incarnation of each responsive peer.
     var liveIncarnations: [ReplicaID: UInt64] {
         var livePeers: [ReplicaID: UInt64] = [:]
         for peer in peers where published.isResponsive(peer.id) {
@@ -54,12 +55,12 @@ struct NodeLiveness {
         return livePeers
     }
 
-    /// The nodes to exchange beats with from now on.
+    /// Sets the nodes with which heartbeats are exchanged.
     mutating func follow(_ ids: [ReplicaID]) {
         peers = ids.map { id in peers.first { $0.id == id } ?? Peer(id: id) }
     }
 
-    /// A tick has passed: what is to be sent to whom.
+    /// Advances by one tick, and returns the heartbeat to send to each peer.
     mutating func tick() -> [(peer: ReplicaID, heartbeat: NodeHeartbeat)] {
         ticks += 1
         var heartbeats: [(ReplicaID, NodeHeartbeat)] = []
@@ -79,8 +80,9 @@ struct NodeLiveness {
         guard let place = peers.firstIndex(where: { $0.id == id }) else { return nil }
         let isRestart = peers[place].incarnation.map { $0 != heartbeat.incarnation } ?? false
         if isRestart {
-            // A late beat of an earlier life says nothing. One that comes long after the later life
-            // was last heard is of the node itself: the other was not, and is gone.
+            // Ignore a late heartbeat of an earlier incarnation. But if the later incarnation is no
+            // longer responsive, this heartbeat is from the real node, and the other process is
+            // gone.
             let isLater = heartbeat.incarnation > peers[place].incarnation ?? 0
             guard isLater || !published.isResponsive(id) else { return nil }
             peers[place].received = 0
@@ -90,7 +92,7 @@ struct NodeLiveness {
         peers[place].incarnation = heartbeat.incarnation
         peers[place].lastContact = ticks
         peers[place].received = max(peers[place].received, heartbeat.sequence)
-        // Answers to an earlier life of this node are higher than anything sent in this one.
+        // An acknowledgement above our sequence number was meant for our earlier incarnation.
         if heartbeat.acknowledged <= peers[place].sequence {
             peers[place].acknowledged = max(peers[place].acknowledged, heartbeat.acknowledged)
         }
@@ -102,18 +104,18 @@ struct NodeLiveness {
         return change(returned: returned, restarted: isRestart ? [id] : [])
     }
 
-    /// What was sent to a peer may be lost.
+    /// Records that frames sent to the peer may have been lost.
     mutating func isUnreachable(_ id: ReplicaID) {
         guard let place = peers.firstIndex(where: { $0.id == id }) else { return }
         peers[place].doubtful = peers[place].sequence
     }
 
-    /// What is different from what was told before.
+    /// Returns the change since the last published view, or nil if there is none.
     mutating func change(
         returned: [ReplicaID] = [],
         restarted: [ReplicaID] = []
     ) -> Change? {
-        // Lazy: every beat comes by here, and nearly none changes anything.
+        // Lazy, because this runs for every heartbeat, and almost none changes anything.
         let (ticks, timeout) = (ticks, timeout)
         let livePeers = peers.lazy.filter { peer in
             peer.lastContact.map { ticks - $0 <= timeout } ?? false

@@ -2,47 +2,47 @@ package import Bytes
 package import Platform
 package import Raft
 
-/// Why a call brought no answer.
+/// The reason why a call got no response.
 package enum PeerCallError: Error, Equatable {
-    /// No answer within the time given: the peer may or may not have done what was asked.
+    /// The call timed out; the peer may or may not have executed it.
     case timedOut
-    /// The peer cannot be reached, has restarted, or this node stops: the peer may or may not have
-    /// done what was asked.
+    /// The peer is unreachable or has restarted, or this node is stopping; the outcome is unknown.
     case unreachable
-    /// The peer has done nothing: it does not know the operation, or does not serve it yet or now.
+    /// The peer did not execute the call: the operation is unknown or currently not served.
     case refused
-    /// Too many calls wait for this peer already; nothing was sent.
+    /// Too many calls to this peer are pending; nothing was sent.
     case overloaded
     /// The payload is too long; nothing was sent.
     case tooLarge(bytes: Int, limit: Int)
 }
 
-/// What a node asks the others, and what they ask it, over any ``RaftTransport``.
+/// Remote calls between nodes, in both directions, over any ``RaftTransport``.
 ///
 /// | a call ends | when |
 /// |---|---|
-/// | with the answer | the first answer with its id comes from the peer that was asked |
-/// | timed out | the time given is over; a later answer finds nobody |
-/// | unreachable | the transport gives the peer up, or another life of it is heard of |
-/// | refused | the peer says so |
+/// | with the response | the first response with its id arrives from the called peer |
+/// | timed out | its timeout expires; a later response is dropped |
+/// | unreachable | the transport reports the peer unreachable, or the peer has restarted |
+/// | refused | the peer refuses it |
 ///
-/// An id is used once. The first is drawn at random out of 64 bits, so that what is answered to an
-/// earlier life of this process is not taken for an answer to this one.
+/// Each id is used once. The first id is a random 64-bit number, so that a response to an earlier
+/// incarnation of this process is not mistaken for a response to this one.
 ///
-/// Callable on any loop; its state is confined to one, where the calls of others are served too.
+/// The methods can be called on any loop. The state is confined to one loop, which also serves
+/// incoming calls.
 package final class PeerCalls: Sendable {
     package struct Limits: Sendable {
-        /// Calls of this node that wait for one peer.
+        /// The maximum number of pending calls to one peer.
         package var maxWaiting = 1_024
-        /// Calls of one peer that are served at once; those on top are refused.
+        /// The maximum number of calls from one peer that are served at once; more are refused.
         package var maxServing = 256
-        /// Of a call or an answer; must fit into a frame of the transport.
+        /// The maximum payload of a call or response, which must fit in a frame of the transport.
         package var maxPayloadBytes = 8 << 20
 
         package init() {}
     }
 
-    /// Answers a call of another node; `nil` for an operation it does not know.
+    /// Handles a call from another node, and returns `nil` for an unknown operation.
     package typealias Handler = @Sendable (ReplicaID, PeerCall) async -> ByteSlice?
 
     package let loop: EventLoop
@@ -51,10 +51,10 @@ package final class PeerCalls: Sendable {
     private let state: CallState
 
     /// - Parameters:
-    ///   - transport: Carries calls and answers.
-    ///   - loop: Where calls are kept and served; the dispatcher's home is a good one.
+    ///   - transport: Carries calls and responses.
+    ///   - loop: The loop that tracks and serves calls, typically the dispatcher's home loop.
     ///   - generator: Draws the first id.
-    ///   - limits: How much may be under way.
+    ///   - limits: The limits on pending calls and payloads.
     package init(
         transport: any RaftTransport,
         loop: EventLoop,
@@ -68,20 +68,20 @@ package final class PeerCalls: Sendable {
         state = CallState(nextID: generator.next())
     }
 
-    // MARK: Asking
+    // MARK: Calling
 
-    /// Asks another node, and waits for its answer; callable on any loop.
+    /// Calls another node and waits for its response; callable on any loop.
     ///
-    /// The wait ends with the time given, not with the task.
+    /// Cancelling the task does not end the wait, but the timeout does.
     ///
     /// - Parameters:
-    ///   - peer: Who is asked; not this node.
-    ///   - operation: What is asked.
-    ///   - payload: Sent as it is.
-    ///   - nanoseconds: How long to wait at most.
-    /// - Returns: What the peer's handler returned.
-    /// - Throws: Why there is no answer; only ``PeerCallError/timedOut`` and
-    ///   ``PeerCallError/unreachable`` leave open whether the peer did what was asked.
+    ///   - peer: The node to call, which must not be this node.
+    ///   - operation: The operation's number.
+    ///   - payload: The request, which is sent unchanged.
+    ///   - nanoseconds: The timeout.
+    /// - Returns: The result of the peer's handler.
+    /// - Throws: The reason why there is no response. Only ``PeerCallError/timedOut`` and
+    ///   ``PeerCallError/unreachable`` leave open whether the peer executed the call.
     package func call(
         _ peer: ReplicaID,
         _ operation: UInt8,
@@ -97,7 +97,7 @@ package final class PeerCalls: Sendable {
         return try result.get()
     }
 
-    /// The same with a payload in one piece.
+    /// Calls another node with a contiguous payload.
     package func call(
         _ peer: ReplicaID,
         _ operation: UInt8,
@@ -137,7 +137,7 @@ package final class PeerCalls: Sendable {
     }
 
     private func end(where isMeant: (ReplicaID) -> Bool) {
-        // In the order they were made: runs with the same seed are the same.
+        // End the calls in their original order, so that runs with the same seed are identical.
         let ids = state.waiting.filter { isMeant($0.value.peer) }.keys
         let first = state.firstID
         for id in ids.sorted(by: { $0 &- first < $1 &- first }) { end(id, .failure(.unreachable)) }
@@ -145,15 +145,15 @@ package final class PeerCalls: Sendable {
 
     // MARK: Serving
 
-    /// Has the calls of others answered from now on; until then they are refused.
+    /// Starts serving calls from other nodes, which are refused until then.
     ///
-    /// - Parameter handler: Called in a task on the loop. What it returns beyond the limit of
-    ///   payloads is not sent, and the caller's time runs out.
+    /// - Parameter handler: Called in a task on the loop. A result above the payload limit is not
+    ///   sent, so the call times out.
     package func serve(_ handler: @escaping Handler) {
         onLoop { [self] in state.handler = handler }
     }
 
-    /// Ends the calls that wait, as unreachable, and refuses all others from now on.
+    /// Fails the pending calls as unreachable, and refuses all later calls.
     package func stop() {
         onLoop { [self] in
             state.isStopped = true
@@ -185,7 +185,7 @@ package final class PeerCalls: Sendable {
         transport.send(.response(response), to: peer)
     }
 
-    // MARK: What the dispatcher hears
+    // MARK: Events from the dispatcher
 
     package func received(_ call: PeerCall, from peer: ReplicaID) {
         onLoop { [self] in serve(call, of: peer) }
@@ -198,7 +198,7 @@ package final class PeerCalls: Sendable {
         }
     }
 
-    /// What the peer was asked before this may be lost, and so may its answers.
+    /// Fails the pending calls to the peer, since they or their responses may be lost.
     package func peerIsUnreachable(_ peer: ReplicaID) {
         onLoop { [self] in end { $0 == peer } }
     }
@@ -208,7 +208,7 @@ package final class PeerCalls: Sendable {
     }
 }
 
-/// The calls under way.
+/// The pending calls and the calls being served.
 private final class CallState: @unchecked Sendable {
     // Unchecked: confined to the loop of its owner.
     typealias Asking = UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
@@ -222,7 +222,7 @@ private final class CallState: @unchecked Sendable {
     let firstID: UInt64
     var nextID: UInt64
     var waiting: [UInt64: Waiting] = [:]
-    /// How many of `waiting` there are for each peer, and how many calls of each are served.
+    /// Per peer, the number of calls in `waiting`, and the number of its calls being served.
     var waitingFor: [ReplicaID: Int] = [:]
     var serving: [ReplicaID: Int] = [:]
     var handler: PeerCalls.Handler?

@@ -3,11 +3,11 @@ import Platform
 package import Raft
 import Synchronization
 
-/// Between the transport of a node and the ``RaftReplicaManager``s of its loops.
+/// Connects the transport of a node to the ``RaftReplicaManager``s of its loops.
 ///
-/// Frames that arrive are split by the loop that owns each group: one hop a loop and frame at most,
-/// none if it arrives on that loop. The beats of the node are sent and counted on one loop, the
-/// home, which tells the others of changes only.
+/// An incoming frame is split by the loop that owns each group. That costs at most one hop per loop
+/// and frame, and none for the loop on which the frame arrives. Node heartbeats are sent and
+/// tracked on one loop, the home loop, which notifies the other loops only of changes.
 package final class RaftDispatcher: RaftTransportDelegate {
     /// The index, among the managers, of the one that owns a group.
     package typealias Placement = @Sendable (_ group: UInt64) -> Int
@@ -23,10 +23,10 @@ package final class RaftDispatcher: RaftTransportDelegate {
     private let lastHeartbeats = Mutex<[ReplicaID: (incarnation: UInt64, time: Int64)]>([:])
 
     /// - Parameters:
-    ///   - managers: One a loop; all with the same settings.
-    ///   - transport: Sends beats; the managers send for themselves.
-    ///   - calls: Gets calls and answers; without one, calls are refused.
-    ///   - incarnation: Nanoseconds of the wall clock at which this process started.
+    ///   - managers: One per loop, all with the same settings.
+    ///   - transport: Sends node heartbeats; the managers send their own frames.
+    ///   - calls: Receives calls and responses; if it is `nil`, calls are refused.
+    ///   - incarnation: The start time of this process, in wall-clock nanoseconds.
     ///   - placement: Called on any loop.
     package init(
         managers: [RaftReplicaManager],
@@ -48,10 +48,9 @@ package final class RaftDispatcher: RaftTransportDelegate {
 
     private var homeLoop: EventLoop { managers[0].loop }
 
-    // MARK: Beats
+    // MARK: Node heartbeats
 
-    /// Exchanges beats with these nodes from now on; callable on any loop, again with each change
-    /// of the cluster.
+    /// Sets the nodes with which heartbeats are exchanged; call it, on any loop, for each change.
     package func follow(_ peers: [ReplicaID]) {
         let own = managers[0].replicaID
         let others = peers.filter { $0 != own }.sorted()
@@ -64,7 +63,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
         }
     }
 
-    /// Sends no more beats: the other nodes take this one for dead.
+    /// Stops sending heartbeats, so that the other nodes consider this one dead.
     package func stopHeartbeats() {
         onHome { [self] in
             home.isSilenced = true
@@ -72,8 +71,10 @@ package final class RaftDispatcher: RaftTransportDelegate {
         }
     }
 
-    /// The log that all loops share cannot be written any more: this node takes no part in any group
-    /// of several, and says so by its silence.
+    /// Handles a failure of the WAL that all loops share.
+    ///
+    /// This node stops taking part in every group that has other replicas, and signals that by
+    /// stopping its heartbeats.
     package func logIsPoisoned(_ error: any Error) {
         stopHeartbeats()
         for manager in managers { on(manager.loop) { manager.logIsPoisoned(error) } }
@@ -89,21 +90,23 @@ package final class RaftDispatcher: RaftTransportDelegate {
         home.timer = homeLoop.schedule(after: interval) { [weak self] in self?.tick() }
     }
 
-    /// The nodes whose beats arrive, and the incarnation in them; on any loop.
+    /// The incarnation of each node whose heartbeats arrive; readable on any loop.
     package var liveIncarnations: [ReplicaID: UInt64] { livePeers.withLock { $0 } }
 
-    /// Whether a node's beats arrive; on any loop.
+    /// Returns whether a node's heartbeats arrive; callable on any loop.
     package func hears(_ peer: ReplicaID) -> Bool { livePeers.withLock { $0[peer] != nil } }
 
-    /// The incarnation in a node's last beat, if that is so recent and the transport has reported
-    /// no failure since; on any loop.
+    /// Returns the incarnation in a node's last heartbeat; callable on any loop.
+    ///
+    /// The result is nil if that heartbeat is older than `nanoseconds`, or if the transport has
+    /// reported a failure since.
     package func incarnation(of peer: ReplicaID, contactWithin nanoseconds: Int64) -> UInt64? {
         guard let last = lastHeartbeats.withLock({ $0[peer] }) else { return nil }
         let age = homeLoop.clock.monotonicNanoseconds - last.time
         return age <= nanoseconds ? last.incarnation : nil
     }
 
-    /// Whether more than one life of a node was heard in this life of ours; on any loop.
+    /// Returns whether the peer has restarted since this node started; callable on any loop.
     package func hasRestarted(_ peer: ReplicaID) -> Bool {
         restarted.withLock { $0.contains(peer) }
     }
@@ -189,7 +192,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
     }
 }
 
-/// What the dispatcher keeps on its home loop.
+/// The dispatcher's state on its home loop.
 private final class HomeState: @unchecked Sendable {
     // Unchecked: confined to the home loop.
     var liveness: NodeLiveness

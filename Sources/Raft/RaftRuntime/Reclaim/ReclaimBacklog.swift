@@ -17,23 +17,24 @@ final class ReclaimBacklog: @unchecked Sendable {
     private static let retryNanoseconds = Int64.milliseconds(100)
 
     private unowned let manager: RaftReplicaManager
-    /// Files below this one are wanted.
+    /// The files below this one are to be reclaimed.
     private var target: UInt64 = 0
     private var report: (UInt64) -> Void = { _ in }
-    /// By the oldest file that each needed when it was last examined.
+    /// The groups, keyed by the oldest file that each needed when it was last examined.
     ///
     /// No list is empty. The head is the last group of the lowest file.
     private var groups: [UInt64: [WALRaftStorage]] = [:]
     /// Bytes of entries that were written again since the backlog was last empty.
     private var movedBytes = 0
     private var isAdvanceScheduled = false
-    /// Some group has got on since the last report.
+    /// Whether any group has made progress since the last report.
     private var hasProgress = false
     private var retryTimer: LoopTimer?
 
     init(_ manager: RaftReplicaManager) { self.manager = manager }
 
-    /// Asks all groups in this turn; see ``RaftReplicaManager/reclaim(below:report:)``.
+    /// Starts reclaiming for all groups in this turn; see
+    /// ``RaftReplicaManager/reclaim(below:report:)``.
     func reclaim(below file: UInt64, report: @escaping (UInt64) -> Void) {
         target = max(target, file)
         self.report = report
@@ -47,13 +48,13 @@ final class ReclaimBacklog: @unchecked Sendable {
         report(oldestNeededFile)
     }
 
-    /// Takes in a group that has come to this loop with records in the WAL.
+    /// Adds a group that has come to this loop with records in the WAL.
     func add(_ storage: WALRaftStorage) {
-        // A group that has written nothing will write into files that are not wanted.
+        // A group that has written nothing will write only to files above the target.
         guard storage.oldestFile < target, storage.isRemembered || storage.oldestEntryFile != nil
         else { return }
         groups[storage.oldestFile, default: []].append(storage)
-        // At once: the pin that has kept its files so far may be removed next.
+        // Report at once, because the pin that has kept the group's files may be removed next.
         report(oldestNeededFile)
         rewriteStates(of: [storage])
         scheduleAdvance()
@@ -132,7 +133,7 @@ final class ReclaimBacklog: @unchecked Sendable {
 
     private func moveEntries(of storage: WALRaftStorage) {
         let (wal, managers) = (manager.wal, manager.managerCount)
-        // At the limit nothing else goes on until they are out of the way.
+        // At the WAL's limit all other writes wait for these entries, so the budget is larger.
         let budget =
             wal.pressure >= .walAtLimit
             ? wal.bytesLeftToMove : WALReclaimer.movableBytes(in: wal) / managers - movedBytes
@@ -143,7 +144,7 @@ final class ReclaimBacklog: @unchecked Sendable {
         movedBytes += limit - left
     }
 
-    /// Entries that were not applied when their group was asked may be by now.
+    /// Schedules another flush request, for entries that were not yet applied at the last one.
     private func scheduleRetry() {
         guard retryTimer == nil, manager.wal.state != .closed else { return }
         retryTimer = manager.loop.schedule(after: Self.retryNanoseconds) { [weak self] in

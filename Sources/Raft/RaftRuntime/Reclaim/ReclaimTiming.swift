@@ -5,7 +5,7 @@ struct ReclaimTiming {
     /// A longer estimate would slow producers long before the WAL is near its limit.
     static let maxExpectedWait = Int64.seconds(5)
 
-    /// When the wait for the next release began; `nil` while no file is wanted.
+    /// The start of the wait for the next release; `nil` while no file is being reclaimed.
     private var waitingSince: Int64?
     private var lastProgress: Int64 = 0
     /// The longest of the recent waits; it fades by a quarter per release.
@@ -16,7 +16,7 @@ struct ReclaimTiming {
         lastProgress = now
     }
 
-    /// A group has left a wanted file.
+    /// Records that a group no longer needs a file that is being reclaimed.
     mutating func advanced(at now: Int64) { lastProgress = now }
 
     mutating func released(at now: Int64, wantsMore: Bool) {
@@ -26,7 +26,7 @@ struct ReclaimTiming {
         lastProgress = now
     }
 
-    /// As long again as the wait has lasted, and no less than recent waits took.
+    /// The expected wait: the time waited so far, and at least as long as recent waits.
     func expectedWait(at now: Int64) -> Int64 {
         guard let waitingSince else { return 0 }
         return min(max(now - waitingSince, recentWait), Self.maxExpectedWait)

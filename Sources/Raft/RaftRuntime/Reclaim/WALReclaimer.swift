@@ -10,20 +10,20 @@ package protocol WALReclaimerDelegate: AnyObject, Sendable {
     func pinnedGroupsKeepFiles(below file: UInt64)
 }
 
-/// Gives the WAL's oldest files back when the WAL asks for them; usable from any thread.
+/// Releases the WAL's oldest files when the WAL requests it; usable from any thread.
 ///
 /// The WAL names a target, which only rises. Each loop's ``ReclaimBacklog`` moves its groups out of
-/// the files below the target and reports the oldest file that it still needs. A group that does not
-/// run holds a pin instead. A file is released as soon as no loop and no pin needs it, and a higher
-/// target does not wait for an earlier one to be reached.
+/// the files below the target and reports the oldest file that it still needs. A group that does
+/// not run holds a pin instead. A file is released as soon as no loop and no pin needs it, and a
+/// higher target does not wait for an earlier one to be reached.
 package final class WALReclaimer: Sendable {
-    /// How reclaiming is getting on, for those who wait for space.
+    /// The progress of reclaiming, for writers that wait for free space.
     package struct Status: Sendable {
         /// The files below this one are released.
         package let oldestFile: UInt64
-        /// Nanoseconds that the next release is expected to take; 0 while no file is wanted.
+        /// The expected nanoseconds until the next release; 0 while no file is being reclaimed.
         package let expectedWait: Int64
-        /// Nanoseconds for which files have been wanted without any group leaving them.
+        /// The nanoseconds for which reclaiming has made no progress.
         package let stalledFor: Int64
     }
 
@@ -49,8 +49,8 @@ package final class WALReclaimer: Sendable {
 
     /// - Parameters:
     ///   - wal: The node's WAL.
-    ///   - managers: All that write to it; at least one.
-    ///   - logger: For the error that pinned groups fill the WAL.
+    ///   - managers: All managers that write to the WAL; at least one.
+    ///   - logger: Logs an error when pinned groups fill the WAL.
     package init(wal: GroupCommitWAL, managers: [RaftReplicaManager], logger: Logger) {
         self.wal = wal
         self.managers = managers
@@ -104,7 +104,7 @@ package final class WALReclaimer: Sendable {
         }
         guard !isStopped else { return }
         let file = min(needed, pinned)
-        // Before the waiters look at the WAL again.
+        // Release the files before the waiters check the WAL again.
         wal.release(before: file)
         let now = clock.monotonicNanoseconds
         let waiters: [UInt64: UnsafeContinuation<Void, Never>] = state.withLock { state in

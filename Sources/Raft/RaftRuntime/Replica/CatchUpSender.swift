@@ -1,16 +1,16 @@
 import Platform
 import Raft
 
-/// Sends one node the committed entries that it lacks, for all groups of a loop, by turns.
+/// Sends one node the committed entries that it lacks, round-robin over the groups of a loop.
 ///
-/// All groups share one ordered stream to that node, so they share one ``CatchUpWindow``. It needs no
-/// timer: each heartbeat to a replica that lags leads to an append response.
+/// All groups share one ordered stream to that node, so they share one ``CatchUpWindow``. The
+/// sender needs no timer, because each heartbeat to a lagging replica leads to an append response.
 final class CatchUpSender {
     private struct Append {
         let group: UInt64
         let last: LogIndex
         let bytes: Int
-        /// All bytes in flight once it was sent.
+        /// The total bytes in flight just after this append was sent.
         let inFlight: Int
         let sentAt: Int64
     }
@@ -26,7 +26,7 @@ final class CatchUpSender {
     private var inFlight = 0
     private var lastProgress: Int64 = 0
     private var turns: ArraySlice<UInt64> = []
-    /// The groups in `turns`, but for those that have lost their turn.
+    /// The groups in `turns`, except those that have lost their turn.
     private var waiting: Set<UInt64> = []
 
     init(to peer: ReplicaID, of manager: RaftReplicaManager) {
@@ -36,7 +36,7 @@ final class CatchUpSender {
 
     private var now: Int64 { manager.loop.clock.monotonicNanoseconds }
 
-    /// Takes a response that the replica's core has seen.
+    /// Handles an append response that the replica's core has already processed.
     func received(_ response: Message.AppendResponse, by replica: PartitionReplica) {
         manager.sending.received(response, from: peer, by: replica)
         // The stream is ordered, so what other groups sent earlier has left it too.
@@ -81,7 +81,7 @@ final class CatchUpSender {
         enqueue(replica.group)
     }
 
-    /// Stops counting what will not be acknowledged, and forgets measurements that are old.
+    /// Stops counting appends that will not be acknowledged, and discards old measurements.
     private func expire() {
         let isOverdue = now - lastProgress >= Self.timeout
         if isOverdue { (window, lastProgress) = (CatchUpWindow(), now) }

@@ -1,12 +1,12 @@
 import Platform
 
-/// How many bytes of catch-up may be in flight to one node.
+/// The limit on catch-up bytes in flight to one node.
 ///
-/// It follows the latency of acknowledgements, so that the slowest part of the way, link or disk, is
-/// busy but has only a short queue. The messages of all other groups wait in that queue.
+/// It adapts to the latency of acknowledgements, so that the bottleneck, link or disk, stays busy
+/// with only a short queue. The messages of all other groups wait in that queue.
 struct CatchUpWindow {
     private static let queueDelay = Int64.milliseconds(50)
-    /// Senders that share a link take each other's queue for distance; this ends their escalation.
+    /// Caps the base latency, since senders on one link mistake each other's queues for distance.
     private static let maxBaseLatency = Int64.milliseconds(400)
     private static let minBytes = 16 << 10
     private static let maxBytes = 64 << 20
@@ -16,9 +16,9 @@ struct CatchUpWindow {
     /// The latency without a queue.
     private var baseLatency = maxBaseLatency
 
-    /// Takes the acknowledgement of `count` bytes, which were sent as the last of `inFlight`.
+    /// Records an acknowledgement of `count` bytes, which were sent as the last of `inFlight`.
     mutating func acknowledged(_ count: Int, of inFlight: Int, after latency: Int64) {
-        // The smallest window causes no queue: if that is slow, the way itself has become slower.
+        // The smallest window causes no queue, so high latency then means that the path is slower.
         let isUnqueued = bytes == Self.minBytes && inFlight < Self.minBytes + count
         baseLatency = min(latency, isUnqueued ? Self.maxBaseLatency : baseLatency)
         let allowed = baseLatency + max(Self.queueDelay, baseLatency / 2)

@@ -1,10 +1,10 @@
 import Raft
 
-/// Requests for votes in groups that this node has not started yet.
+/// Buffers vote requests for groups that this node has not started yet.
 ///
-/// A new group's first candidate is often a moment ahead of the other founders, who hear of the
-/// group from the same log. What it asks would be lost, and it would ask again only later. Like any
-/// message these may be late or lost at any time.
+/// A new group's first candidate is often slightly ahead of the other initial voters, which learn
+/// of the group from the same log. Without the buffer its request would be lost, and it would retry
+/// only later. Like any message, a buffered request may be delayed or lost.
 struct EarlyVotes {
     private struct Early {
         let group: UInt64
@@ -12,14 +12,14 @@ struct EarlyVotes {
         let arrived: Int64
     }
 
-    /// Above the founders that start at a time; each asks once.
+    /// Exceeds the number of initial voters that start at a time, each of which sends one request.
     private static let limit = 256
 
     private let timeout: Int64
     /// Oldest first.
     private var kept: [Early] = []
 
-    /// - Parameter patience: Nanoseconds after which a candidate has asked again.
+    /// - Parameter timeout: The nanoseconds after which a candidate will have repeated its request.
     init(timeout: Int64) { self.timeout = timeout }
 
     mutating func keep(_ message: Message, of group: UInt64, now: Int64) {
@@ -34,7 +34,7 @@ struct EarlyVotes {
         kept.append(Early(group: group, message: message, arrived: now))
     }
 
-    /// What was asked in a group that starts now.
+    /// Removes and returns the buffered requests for a group that is starting.
     mutating func take(_ group: UInt64, now: Int64) -> [Message] {
         guard !kept.isEmpty else { return [] }
         let found = kept.filter { $0.group == group && now - $0.arrived <= timeout }

@@ -80,7 +80,7 @@ struct Resignations {
     private struct Resignation {
         let term: Term
         let from: ReplicaID
-        /// Best first.
+        /// The possible successors, best first.
         let heirs: [ReplicaID]
         var next: UInt64
         var tries: Int

@@ -1,7 +1,7 @@
 package import Raft
 
 extension RaftStatus {
-    /// The voters besides this replica that take what it sends, as its leader sees them.
+    /// The other voters that are responsive and replicating, in the leader's view.
     package var followersThatKeepUp: [PeerStatus] {
         peers.filter { peer in
             peer.id != id && !peer.isLearner && peer.isResponsive && peer.state == .replicate
@@ -10,7 +10,7 @@ extension RaftStatus {
 }
 
 extension PeerStatus {
-    /// Whether what it lacks is no longer in the leader's log.
+    /// Whether the peer needs a snapshot, because the leader has compacted the entries it lacks.
     package var isSentSnapshot: Bool {
         if case .snapshot = state { return true }
         return false

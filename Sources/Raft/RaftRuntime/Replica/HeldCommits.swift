@@ -15,7 +15,7 @@ struct HeldCommits {
         messages.append(message)
     }
 
-    /// A later append to the peer supersedes the held one.
+    /// Drops the held message for `peer`, which a later append supersedes.
     mutating func drop(for peer: ReplicaID) {
         guard let index = messages.indices.first(where: { messages[$0].to == peer }) else { return }
         messages.remove(at: index)

@@ -4,7 +4,7 @@ package import Raft
 ///
 /// Voters are never limited: commits depend on them. One throttle serves all loops of a node.
 package protocol LearnerThrottle: Sendable {
-    /// The slots of throttled snapshots, so that those never keep a voter waiting for one.
+    /// Separate slots for throttled snapshots, so that they never make a voter wait for a slot.
     var snapshotSlots: SnapshotLimits { get }
 
     /// Whether any learner of the group may be limited, whichever replica leads.

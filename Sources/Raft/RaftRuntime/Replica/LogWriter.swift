@@ -10,7 +10,7 @@ package final class LogWriter {
     /// A Ready whose write is under way.
     struct Write {
         let number: UInt64
-        /// The last Ready that follows it without a write of its own.
+        /// The number of the last following Ready that has no write of its own.
         var covers: UInt64
         /// The messages to send once it is durable.
         var messages: [Message]
@@ -49,7 +49,8 @@ package final class LogWriter {
     /// `hasOnlyVoters` is false for a group with learners or a joint configuration.
     func stage(_ ready: Ready, applied: LogIndex, hasOnlyVoters: @autoclosure () -> Bool) -> Bool {
         guard ready.needsWrite else { return skipWrite(of: ready) }
-        // An election after a crash asks only the voters, so no other replica may be ahead of them.
+        // An election after a crash involves only the voters, so no other replica may be ahead of
+        // them.
         if let entryCache, let walStorage, entryCache.takes(ready.entries, applied: applied),
             hasOnlyVoters(), !supersedesEarlierWrites(ready)
         {

@@ -1,10 +1,10 @@
 public import Bytes
 public import Raft
 
-/// A map from keys to values: the smallest useful state machine.
+/// An in-memory map from keys to values, which is the smallest useful state machine.
 ///
-/// An entry is a command: `set`, a u32 key length, the key and the value; or `delete` and the key.
-/// Applying one returns the value the key had before.
+/// Each entry is a command: `set` with a u32 key length, the key and the value; or `delete` with
+/// the key. Applying a command returns the key's previous value.
 public final class MemoryStateMachine: StateMachine {
     public enum Command: Equatable {
         case set(key: String, value: String)
@@ -45,7 +45,7 @@ public final class MemoryStateMachine: StateMachine {
     public init() {}
 
     public func apply(_ entry: RaftEntry) -> ByteSlice {
-        // A second time is no time: after a restart the log may repeat what a snapshot holds.
+        // Skip duplicates: after a restart the log may repeat entries that a snapshot covers.
         guard entry.index > lastApplied else { return ByteSlice() }
         lastApplied = entry.index
         guard entry.kind == .normal, !entry.payload.isEmpty,
@@ -86,14 +86,14 @@ public final class MemoryStateMachine: StateMachine {
 }
 
 extension ByteSlice {
-    /// The bytes of an entry, shared.
+    /// Creates a slice that shares the bytes of `payload`.
     public init(_ payload: RaftPayload) {
         self.init(owner: payload.owner, start: payload.start, count: payload.count)
     }
 }
 
 extension RaftPayload {
-    /// Bytes that nobody changes any more, shared.
+    /// Creates a payload that shares the bytes of `slice`, which must not change afterwards.
     public init(_ slice: ByteSlice) {
         self.init(owner: slice.owner, start: slice.start, count: slice.count)
     }

@@ -1,18 +1,18 @@
 import Raft
 
-/// What a turn has to say to each peer, for all groups of the loop: one frame each.
+/// Collects a turn's messages from all groups of the loop into one frame per peer.
 struct Outbox {
     private struct Letter {
         let peer: ReplicaID
         var messages: [GroupMessage] = []
         var bytes = 0
-        /// How many messages the last frame had; the next is likely to have as many.
+        /// The number of messages in the last frame, as an estimate for the next.
         var lastCount = 0
     }
 
     private let transport: (any RaftTransport)?
     private let maxFrameBytes: Int
-    /// One for each peer there ever was something to say to.
+    /// One element per peer to which a message was ever posted.
     private var letters: [Letter] = []
     private var hasMail = false
 
@@ -55,7 +55,7 @@ struct Outbox {
 }
 
 extension Message {
-    /// What the entries it carries weigh.
+    /// The size of the message's entries for byte limits.
     var entryBytes: Int {
         guard case .append(let append) = body else { return 0 }
         return append.entries.byteCount

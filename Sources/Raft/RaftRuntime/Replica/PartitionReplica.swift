@@ -25,7 +25,7 @@ public final class PartitionReplica: @unchecked Sendable {
     }
     /// Raised by the owner while it fails to make applied entries durable outside the log.
     package var flushPressure = WritePressure.normal
-    /// Entries and membership changes that were appended here.
+    /// The number of entries and membership changes that were proposed on this replica.
     package private(set) var proposals = 0
     private(set) var isStopped = false
     private(set) var hasFailed = false
@@ -472,7 +472,7 @@ public final class PartitionReplica: @unchecked Sendable {
         if walStorage?.moveEntries(outOfFilesBelow: file, within: &budget) == true { markDirty() }
     }
 
-    /// Fixes what the ``EntryStore`` writes: all staged entries, through the end of the log.
+    /// Starts a write of the ``EntryStore``, which covers all staged entries to the end of the log.
     ///
     /// - Returns: `nil` if the offer was withdrawn; then ``endStoreWrite(_:)`` need not follow.
     package func beginStoreWrite() -> ClosedRange<LogIndex>? {

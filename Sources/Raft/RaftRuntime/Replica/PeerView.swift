@@ -1,10 +1,10 @@
 package import Raft
 
-/// What a loop knows of the other nodes; changed by the ``RaftDispatcher`` alone.
+/// A loop's view of the other nodes, which only the ``RaftDispatcher`` changes.
 package struct PeerView: Sendable, Equatable {
-    /// Their beats arrive.
+    /// The peers whose heartbeats arrive.
     package private(set) var livePeers: [ReplicaID] = []
-    /// Their beats arrive and answer ours.
+    /// The peers whose heartbeats arrive and acknowledge ours.
     package private(set) var linked: [ReplicaID] = []
 
     package init(livePeers: [ReplicaID] = [], linked: [ReplicaID] = []) {

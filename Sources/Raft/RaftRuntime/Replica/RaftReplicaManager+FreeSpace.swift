@@ -4,10 +4,11 @@ import WriteAheadLog
 
 /// How the groups of a loop free space in the WAL, and what they do while there is none.
 extension RaftReplicaManager {
-    /// Moves what the groups need out of the WAL files below `file`.
+    /// Moves the records that the groups need out of the WAL files below `file`.
     ///
-    /// `report` gets the oldest file that they may still need, at most `file`: at once, and whenever
-    /// a group has got on. It replaces the `report` of earlier calls.
+    /// `report` receives the oldest file that the groups may still need, at most `file`. It is
+    /// called at once, and whenever a group makes progress. It replaces the `report` of earlier
+    /// calls.
     package func reclaim(below file: UInt64, report: @escaping (UInt64) -> Void) {
         precondition(loop.isCurrent, "WAL files reclaimed outside the loop")
         reclaimBacklog.reclaim(below: file, report: report)

@@ -2,13 +2,12 @@ import Platform
 package import Raft
 import WriteAheadLog
 
-/// What is remembered of groups whose replica left this node.
+/// The tombstones of groups whose replica was removed from this node.
 extension RaftReplicaManager {
-    /// Keeps what is remembered of a replica that was removed from this node, until the whole group
-    /// is deleted; found again by recovery.
+    /// Keeps the tombstone of a removed replica, across restarts, until the whole group is deleted.
     ///
-    /// `written` is called on the loop, with whether it is durable: then what the state machine had
-    /// of the group may go.
+    /// `written` is called on the loop with whether the tombstone is durable. If it is, the state
+    /// machine's data for the group may be deleted.
     package func keepRemoved(
         _ storage: WALRaftStorage,
         written: @escaping @Sendable (_ isDurable: Bool) -> Void = { _ in }
@@ -19,8 +18,10 @@ extension RaftReplicaManager {
         reclaimBacklog.add(storage)
     }
 
-    /// Records that whatever this node had of a group is void, and that its next replica joins behind
-    /// `end`; `written` is as of ``keepRemoved(_:written:)``.
+    /// Records that this node's data for a group is void, and that its next replica joins after
+    /// `end`.
+    ///
+    /// `written` is called as in ``keepRemoved(_:written:)``.
     package func discardReplica(
         of group: UInt64,
         before end: LogPosition,
@@ -42,8 +43,7 @@ extension RaftReplicaManager {
         reclaimBacklog.scheduleAdvance()
     }
 
-    /// What is kept of a removed replica, for one that comes back; see
-    /// ``WALRaftStorage/comeBack(as:)``.
+    /// Takes the tombstone of a replica that is added again; see ``WALRaftStorage/comeBack(as:)``.
     package func takeRemoved(_ group: UInt64) -> WALRaftStorage? {
         removed.removeValue(forKey: group)
     }

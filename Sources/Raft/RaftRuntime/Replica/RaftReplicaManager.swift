@@ -14,9 +14,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
     package let config: RaftConfig
     package let metrics: RaftRuntimeMetrics
     let wal: GroupCommitWAL
-    /// Managers that share the log.
+    /// The number of managers that share the WAL.
     let managerCount: Int
-    /// Reads what recovery left in the WAL.
+    /// Reads the entries that recovery did not load from the WAL.
     let reader: Worker
     package let replicaID: ReplicaID
     private var generator: SeededGenerator
@@ -30,7 +30,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private(set) lazy var reclaimBacklog = ReclaimBacklog(self)
     /// Replicas with staged records for which the disk has no free space.
     var waitingForFreeSpace: [PartitionReplica] = []
-    /// What is kept of groups whose replica was removed from this node: term and vote.
+    /// The tombstones (term and vote) of groups whose replica was removed from this node.
     var removed: [UInt64: WALRaftStorage] = [:]
     /// The memory that holds applied entries until they are durable elsewhere; `nil`: unlimited.
     package var memory: (any WritePressureSource)?
@@ -63,15 +63,15 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private var isPoisoned = false
 
     /// - Parameters:
-    ///   - loop: Where all groups of this manager live.
+    ///   - loop: The loop on which all groups of this manager run.
     ///   - wal: Shared with the managers of other loops.
-    ///   - managers: How many share the WAL, this one included.
-    ///   - reader: For blocking reads of what recovery left in the WAL.
-    ///   - replicaID: This node.
-    ///   - generator: The randomness of election timeouts.
-    ///   - config: Validated by whoever read it.
-    ///   - transport: To the other nodes; without it every group has this replica alone.
-    ///   - snapshotLimits: Shared with the managers of other loops; `nil`: limits of its own.
+    ///   - managers: The number of managers that share the WAL, including this one.
+    ///   - reader: Runs blocking reads of the entries that recovery did not load.
+    ///   - replicaID: The id of this node.
+    ///   - generator: The source of randomness for election timeouts.
+    ///   - config: Settings that the caller has validated.
+    ///   - transport: The transport to the other nodes; `nil` if every group has only this replica.
+    ///   - snapshotLimits: Shared with the managers of other loops; `nil` creates separate limits.
     ///   - metrics: Shared with the managers of other loops.
     package init(
         loop: EventLoop,
@@ -102,28 +102,29 @@ package final class RaftReplicaManager: @unchecked Sendable {
         loop.atEndOfTurn { [weak self] in self?.turn() }
     }
 
-    /// A node ends without stopping its replicas, and a replica may own what owns it.
+    /// Breaks reference cycles: a node ends without stopping its replicas, whose delegates may own
+    /// them.
     deinit {
         for replica in replicas.values { replica.delegate = nil }
         dirty.replicas = []
     }
 
-    // MARK: Groups come and go
+    // MARK: Starting and removing groups
 
     /// Starts a replica from its log.
     ///
-    /// The membership is that of the storage's base: for a new group of several, see
-    /// ``WALRaftStorage/bootstrapped(group:membership:)``. A group of one voter leads as soon as
-    /// ``PartitionReplica/campaign()`` is called; others find their leader by themselves, sooner if
-    /// one replica's owner starts a campaign.
+    /// The membership is that of the storage's base; for a new group with several voters, see
+    /// ``WALRaftStorage/bootstrapped(group:membership:)``. A single voter leads as soon as
+    /// ``PartitionReplica/campaign()`` is called. Other groups elect a leader automatically, and
+    /// sooner if one replica's owner starts a campaign.
     ///
     /// - Parameters:
-    ///   - group: A number that no other group ever had.
-    ///   - storage: Its log, recovered or new.
-    ///   - stateMachine: As far as it is durable by itself.
+    ///   - group: A group id that no other group ever had.
+    ///   - storage: The group's log, recovered or new.
+    ///   - stateMachine: The state machine, with the state that it has persisted itself.
     ///   - priority: See `RaftNode.Configuration.priority`.
-    /// - Returns: The replica, which the manager keeps until it is stopped.
-    /// - Throws: when log, state machine and settings do not belong together.
+    /// - Returns: The replica, which the manager retains until it is stopped.
+    /// - Throws: An error if the log, the state machine and the settings are inconsistent.
     package func start(
         group: UInt64,
         storage: any ReplicaStorage,
@@ -182,7 +183,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     package func replica(_ group: UInt64) -> PartitionReplica? { replicas[group] }
 
-    /// All replicas, by rising group.
+    /// All replicas, sorted by group id.
     package var all: [PartitionReplica] { replicas.values.sorted { $0.group < $1.group } }
 
     func remove(_ replica: PartitionReplica) {
@@ -192,9 +193,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
         reclaimBacklog.scheduleAdvance()
     }
 
-    // MARK: What arrives
+    // MARK: Receiving
 
-    /// Takes what one frame brought for the groups of this loop.
+    /// Delivers one frame's messages to the groups of this loop.
     package func receive(_ messages: [GroupMessage], from peer: ReplicaID) {
         precondition(loop.isCurrent, "messages taken outside the loop")
         let pressure = pressure
@@ -222,7 +223,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         sending.received(response, from: peer)
     }
 
-    // MARK: What leaves
+    // MARK: Sending
 
     func post(_ message: Message, of group: UInt64) { outbox.post(message, of: group) }
 
@@ -309,7 +310,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         onActive?()
     }
 
-    /// Groups that are ticked.
+    /// The number of groups that get ticks.
     package var activeCount: Int { active.count }
 
     private func keepTime() {
@@ -374,7 +375,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         elections.enter(replica, until: ticks + 2 * UInt64(config.electionTicks))
     }
 
-    /// Elections under way.
+    /// The number of elections in progress.
     package var runningElections: Int { elections.runningCount }
 
     func electionEnded(_ replica: PartitionReplica) { elections.leave(replica) }
@@ -395,12 +396,12 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     // MARK: Other nodes
 
-    /// Takes what the ``RaftDispatcher`` knows of the other nodes.
+    /// Applies the ``RaftDispatcher``'s view of the other nodes.
     ///
     /// - Parameters:
-    ///   - view: Who is there now.
-    ///   - returned: Those that may have missed something that was sent before.
-    ///   - restarted: Those that run another process than before.
+    ///   - view: The nodes that are responsive and linked now.
+    ///   - returned: The nodes that may have missed earlier frames.
+    ///   - restarted: The nodes that have a new incarnation.
     package func peersChanged(
         _ view: PeerView,
         returned: [ReplicaID] = [],

@@ -1,6 +1,6 @@
 package import Platform
 
-/// What the groups of a node count, readable from any thread.
+/// The counters of a node's groups, readable from any thread.
 package final class RaftRuntimeMetrics: Sendable {
     /// Messages that a replica rejected as invalid.
     package let refusedMessages: Counter
@@ -12,7 +12,7 @@ package final class RaftRuntimeMetrics: Sendable {
     package let snapshotsReceived: Counter
     package let throttledBytes: Counter
 
-    /// Counts for nobody but its owner.
+    /// Creates counters that are not registered anywhere.
     package init() {
         refusedMessages = Counter()
         strayMessages = Counter()

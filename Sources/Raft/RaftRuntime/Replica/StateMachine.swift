@@ -1,43 +1,45 @@
 public import Bytes
 public import Raft
 
-/// What a group's entries act on; the same on every replica once the same entries are applied.
+/// The replicated state to which a group's committed entries are applied.
 ///
-/// Called on the replica's event loop, one entry at a time, in log order, each entry once. It must
-/// be deterministic: no clock, no randomness, nothing that is not in the entry.
+/// The methods are called on the replica's event loop, once per entry, in log order. They must be
+/// deterministic, so that replicas which have applied the same entries have the same state: use no
+/// clock, no randomness and no input other than the entry.
 public protocol StateMachine: AnyObject, SendableMetatype {
-    /// The last entry applied; where the replica goes on after a restart.
+    /// The index of the last applied entry, after which the replica continues on a restart.
     var lastApplied: LogIndex { get }
 
-    /// Applies a committed entry; what it returns goes to whoever proposed it.
+    /// Applies a committed entry, and returns the result for its proposer.
     ///
-    /// No-ops (empty payload) and configuration entries are passed too, so that `lastApplied`
-    /// covers every index; they change nothing else.
+    /// No-ops (with an empty payload) and configuration entries are passed too. They must advance
+    /// `lastApplied` and change nothing else.
     func apply(_ entry: RaftEntry) -> ByteSlice
 
-    /// Whether it knows what an entry asks for; `true` by default.
+    /// Returns whether this version of the state machine understands an entry; `true` by default.
     ///
-    /// One that does not, because a later version of the program wrote it, must not pass it over: its
-    /// state would differ from the others'. The replica stops there, and goes on once the program is
-    /// that version.
+    /// An entry that a later version of the program wrote must not be skipped, or this replica's
+    /// state would diverge. If the result is `false`, the replica stops at the entry, and continues
+    /// once the program is upgraded.
     func canApply(_ entry: RaftEntry) -> Bool
 
-    /// The whole state as of the last applied entry.
+    /// Returns the whole state as of the last applied entry.
     func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice
 
-    /// Replaces the whole state.
+    /// Replaces the whole state with a snapshot.
     func restore(_ snapshot: ByteSlice, lastIndex: LogIndex, lastTerm: Term) throws
 
-    /// The state for a follower that is too far behind for entries.
+    /// Opens a snapshot for a follower that is too far behind to catch up from the log.
     ///
-    /// As of the last entry applied, or of an earlier one that the log still has or starts after.
-    /// By default it is made whole in memory by `snapshot`.
+    /// The snapshot is of the last applied entry, or of an earlier entry at or after the log's
+    /// base. The default implementation builds it in memory with `snapshot`.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource
 
-    /// Where such a state arrives; by default it is gathered in memory and given to `restore`.
+    /// Creates the sink that receives a snapshot from the leader.
     ///
-    /// A state machine that outlives the process keeps the metadata's membership with the state:
-    /// after a crash before the log has it, nobody else would know it.
+    /// The default implementation collects the snapshot in memory and passes it to `restore`. A
+    /// persistent state machine must store the metadata's membership with its state, because a
+    /// crash before the log records that membership would otherwise lose it.
     func makeSnapshotSink(_ metadata: SnapshotMetadata) throws -> any SnapshotSink
 }
 

@@ -2,7 +2,7 @@ import Bytes
 import Raft
 import WriteAheadLog
 
-/// The records that the groups of one loop submit to the WAL together, and whose they are.
+/// The records that the groups of one loop submit to the WAL together, with their replicas.
 final class TurnBatch: @unchecked Sendable {
     // Unchecked: confined to the manager's loop.
     private struct Part {
@@ -16,9 +16,9 @@ final class TurnBatch: @unchecked Sendable {
     private(set) var records: [WALRecord] = []
     private(set) var payloadBytes = 0
     private var parts: [Part] = []
-    /// All replicas use it, each leaving it empty.
+    /// A Ready that all replicas reuse; each leaves it empty.
     private var ready = Ready(number: 0)
-    /// The WAL's, when the batch was begun.
+    /// The WAL's write pressure when the batch was begun.
     fileprivate var pressure = WritePressure.normal
 
     var isEmpty: Bool { parts.isEmpty }
@@ -56,7 +56,7 @@ final class TurnBatch: @unchecked Sendable {
 
 /// Reuses batches and their completions, so that a turn allocates neither.
 struct TurnBatchPool {
-    /// No tuple: a closure in one is wrapped anew whenever it leaves the array.
+    /// A struct, because a closure in a tuple is wrapped again whenever it leaves the array.
     struct Item {
         let batch: TurnBatch
         let completion: WALBatch.Completion

@@ -1,6 +1,6 @@
 import Raft
 
-/// The others have applied what this replica cannot read: it must not go on without.
+/// The replica cannot read a committed entry, and must not continue without applying it.
 package struct WrittenByLaterVersion: Error, CustomStringConvertible {
     let index: LogIndex
 

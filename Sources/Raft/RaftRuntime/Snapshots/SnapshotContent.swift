@@ -2,20 +2,23 @@ public import Bytes
 import Platform
 public import Raft
 
-/// The content of a snapshot on the side that gives it away, read piece by piece.
+/// The sending side of a snapshot, whose content is read in chunks.
 ///
-/// It shows the state as of one entry, whatever is applied meanwhile. Called on the replica's event
-/// loop, one read at a time; what blocks runs elsewhere, and completions come back to that loop.
+/// The content is the state as of one entry, regardless of entries applied later. The methods are
+/// called on the replica's event loop, one read at a time. Run blocking work elsewhere, and call
+/// completions on that loop.
 public protocol SnapshotSource: AnyObject {
-    /// Index and term of the last entry the content covers.
+    /// The index of the last entry that the snapshot covers; `term` is that entry's term.
     var index: LogIndex { get }
     var term: Term { get }
     var byteCount: UInt64 { get }
-    /// Equal for equal content alone, on whichever node: two snapshots as of one entry may be written
-    /// down in two ways, and pieces of the one do not follow those of the other.
+    /// An identifier that is equal only for identical content, on any node.
+    ///
+    /// Two snapshots of the same entry may be encoded differently, and their chunks must not be
+    /// mixed.
     var contentID: UInt64 { get }
 
-    /// Reads `count` bytes at an offset; both lie within the content.
+    /// Reads `count` bytes at `offset`; the range is always within the content.
     func read(
         at offset: UInt64,
         count: Int,
@@ -23,42 +26,43 @@ public protocol SnapshotSource: AnyObject {
     )
 }
 
-/// The content of a snapshot on the side that takes it over.
+/// The receiving side of a snapshot.
 ///
-/// Called on the replica's event loop, one call at a time; completions come back to that loop.
+/// The methods are called on the replica's event loop, one at a time. Call completions on that
+/// loop.
 public protocol SnapshotSink: AnyObject {
-    /// Bytes it has: what follows is wanted next.
+    /// The number of bytes that the sink has, which is the offset of the next chunk.
     ///
-    /// A write may raise it beyond what was written, by what the state machine has in another way.
+    /// A write may advance it beyond the written bytes, if the state machine already has the
+    /// following bytes from another source.
     var received: UInt64 { get }
 
-    /// Takes the bytes that follow those it has; none at the end of a content that it has already.
+    /// Appends bytes at offset `received`.
     ///
-    /// The last of them are refused where the content is not whole then: the replica is still as it
-    /// was, and the snapshot is sent again.
+    /// The last write is empty if the sink already has the whole content. Fail the last write if
+    /// the content is incomplete: the replica then stays unchanged, and the snapshot is sent again.
     func write(
         _ bytes: ByteSlice,
         isLast: Bool,
         _ completion: @escaping @Sendable (Result<Void, any Error>) -> Void
     )
 
-    /// Makes the content the state of the state machine, durably and all at once: after a crash
-    /// there is the state of before, or this one.
+    /// Replaces the state machine's state with the content, atomically and durably.
     ///
-    /// Then the state machine's `lastApplied` is the snapshot's index. After a `FileError` the state is
-    /// that of before, and it is asked for again.
+    /// After a crash, the state must be either the old or the new one. On success, the state
+    /// machine's `lastApplied` is the snapshot's index. After a `FileError`, the old state must
+    /// remain, and the installation is retried.
     func install(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void)
 
-    /// The content is not needed; no other call follows.
+    /// Discards the content; no other call follows.
     func discard()
 }
 
 /// A state machine whose snapshot is its log, and so grows while it is sent.
 package protocol LogStateMachine: StateMachine {
-    /// Bytes that were appended since it was opened.
+    /// The number of bytes appended since the state machine was opened.
     var appendedBytes: Int { get }
-    /// Whether every replica queues a chunk that arrives while it writes another; those of release
-    /// 0.3.0 drop it.
+    /// Whether every replica queues a chunk that arrives during a write; release 0.3.0 drops it.
     var pipelinesSnapshots: Bool { get }
 }
 
@@ -79,7 +83,7 @@ extension StateMachine {
     }
 }
 
-/// A snapshot that is whole in memory.
+/// A snapshot source whose whole content is in memory.
 public final class MemorySnapshotSource: SnapshotSource {
     public let index: LogIndex
     public let term: Term
@@ -107,7 +111,7 @@ public final class MemorySnapshotSource: SnapshotSource {
     }
 }
 
-/// Gathers a snapshot in memory and hands it to `restore` as a whole.
+/// Collects a snapshot in memory and passes it to `restore` as a whole.
 final class MemorySnapshotSink: SnapshotSink {
     private let stateMachine: any StateMachine
     private let lastIndex: LogIndex
@@ -147,8 +151,9 @@ final class MemorySnapshotSink: SnapshotSink {
 }
 
 extension Snapshot {
-    /// What is offered, told by the payload: ``SnapshotSource/contentID``, most significant byte
-    /// first and 0 if there is none; `nil` for more than 8 bytes.
+    /// The ``SnapshotSource/contentID`` of the offered snapshot, decoded from the payload.
+    ///
+    /// The payload is big-endian. An empty payload gives 0, and more than 8 bytes give `nil`.
     public var contentID: UInt64? {
         guard payload.count <= 8 else { return nil }
         return ByteSlice(payload).array.reduce(0) { $0 << 8 | UInt64($1) }

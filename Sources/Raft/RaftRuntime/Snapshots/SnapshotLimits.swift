@@ -1,22 +1,22 @@
 import Platform
 import Synchronization
 
-/// How many snapshots a node sends and receives at the same time, and how fast it sends them.
+/// Limits a node's concurrent snapshot transfers and its sending rate; shared by its loops.
 ///
-/// The rate is that at which snapshots gain on their logs: what the logs grow by meanwhile is sent
-/// on top, or a follower could never catch up with produces above the rate. Shared by the loops of a
-/// node.
+/// The rate applies to the net progress of snapshots. The bytes by which their logs grow meanwhile
+/// are sent in addition, or a follower could never catch up with a produce rate above the limit.
 package final class SnapshotLimits: Sendable {
     private struct State {
         var sent = 0
         var received = 0
-        /// Bytes that were ever reserved, and how many of them may have been sent by `updatedAt`.
+        /// The total bytes ever reserved, and how many of them may have been sent by `updatedAt`.
         var reserved = 0.0
         var allowed = 0.0
         var updatedAt: Int64 = 0
         var grewAt: Int64 = 0
 
-        /// Time allows nothing ahead, and growth only for a moment.
+        /// Adds the allowance for elapsed time, up to the reserved bytes; unused growth credit
+        /// expires.
         mutating func advance(to now: Int64, rate: Int) {
             let earned = Double(max(0, now - updatedAt)) * Double(rate) / 1e9
             updatedAt = max(updatedAt, now)
@@ -26,7 +26,7 @@ package final class SnapshotLimits: Sendable {
         }
     }
 
-    /// Growth is reported once a tick, and also while a follower installs what it got.
+    /// The cap on growth credit; growth is reported per tick, also while a follower installs.
     private static let maxGrowthAhead = Double(128 << 20)
     private static let growthLifetime = Int64.seconds(1)
 
@@ -55,7 +55,7 @@ package final class SnapshotLimits: Sendable {
 
     func giveReceiving() { state.withLock { $0.received -= 1 } }
 
-    /// Puts bytes in line; returns their place, for ``delay(of:now:)``.
+    /// Queues bytes for sending, and returns their position for ``delay(of:now:)``.
     func reserve(_ bytes: Int, now: Int64) -> Double {
         state.withLock { state in
             state.advance(to: now, rate: config.snapshotBytesPerSecond)
@@ -64,7 +64,7 @@ package final class SnapshotLimits: Sendable {
         }
     }
 
-    /// Nanoseconds until the bytes at a place may be sent, unless logs grow meanwhile.
+    /// The nanoseconds until the bytes at a position may be sent, unless logs grow meanwhile.
     func delay(of place: Double, now: Int64) -> Int64 {
         let rate = config.snapshotBytesPerSecond
         return state.withLock { state in
@@ -73,7 +73,7 @@ package final class SnapshotLimits: Sendable {
         }
     }
 
-    /// Logs of which a follower awaits a snapshot have grown.
+    /// Adds credit for the growth of logs whose snapshot a follower is waiting for.
     func logsGrew(by bytes: Int, now: Int64) {
         state.withLock { state in
             state.advance(to: now, rate: config.snapshotBytesPerSecond)

@@ -23,11 +23,11 @@ final class SnapshotReceiver: @unchecked Sendable {
     private static let timeout: UInt64 = 30
 
     private var transfer: Transfer?
-    /// Complete and handed to the core.
+    /// The snapshot that is complete and has been passed to the core.
     private var arrived: (metadata: SnapshotMetadata, sink: any SnapshotSink)?
     /// The core has accepted the snapshot, and the state machine is installing it.
     private var isInstalling = false
-    /// Where its slot was taken, while it has one.
+    /// The limits from which the receiver took its slot, while it has one.
     private var slots: SnapshotLimits?
 
     // MARK: Offers
@@ -136,7 +136,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         transfer?.queued.append(chunk)
     }
 
-    /// Writes the part of a chunk that is wanted: the sink may have passed over its beginning.
+    /// Writes the needed part of a chunk; the sink may have skipped its beginning.
     private func write(_ chunk: SnapshotChunk, for replica: PartitionReplica) {
         guard let current = transfer else { return }
         let (received, count) = (current.sink.received, UInt64(chunk.bytes.count))
@@ -196,14 +196,14 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
     }
 
-    /// The content, for the core that wants it.
+    /// Returns the sink with the complete content, once the core has accepted the snapshot.
     func takeSink(_ metadata: SnapshotMetadata) -> (any SnapshotSink)? {
         guard let arrived, arrived.metadata == metadata else { return nil }
         isInstalling = true
         return arrived.sink
     }
 
-    // MARK: Ends
+    // MARK: Ending a transfer
 
     /// The installation has succeeded or failed.
     func finished(in manager: RaftReplicaManager) {
@@ -212,7 +212,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         releaseSlot()
     }
 
-    /// The core has no use for it: the log caught up, or the term is over.
+    /// Discards a snapshot that the core did not accept, because the log caught up or the term
+    /// ended.
     func discardArrived(in manager: RaftReplicaManager) {
         guard let arrived else { return }
         arrived.sink.discard()

@@ -16,7 +16,7 @@ import Raft
 /// cannot store the content, or knows of no offer.
 final class SnapshotSenders: @unchecked Sendable {
     // Unchecked: confined to the manager's loop.
-    /// What is known of the chunk that was sent last.
+    /// The delivery state of the last chunk that was sent.
     private enum Delivery {
         case sent
         case probed
@@ -27,22 +27,22 @@ final class SnapshotSenders: @unchecked Sendable {
     private final class Transfer: @unchecked Sendable {
         // Unchecked: confined to the loop of its replica.
         let replica: PartitionReplica
-        /// As the core made it; what is sent names the content instead.
+        /// The core's original message; the offer that is sent carries the content's id instead.
         let message: Message
         /// `nil` while the transfer waits for a slot, since open content keeps files from being deleted.
         var content: (metadata: SnapshotMetadata, source: any SnapshotSource)?
-        /// Where its slot was taken, while it has content.
+        /// The limits from which the transfer took its slot, while it has content.
         var slots: SnapshotLimits?
         /// The throttle allows no chunk yet; every tick asks again.
         var awaitsThrottle = false
-        /// A chunk is being read, or waits for its time.
+        /// A chunk is being read, or waits for the rate limit.
         var isBusy = false
-        /// `nil` until the follower has taken the offer.
+        /// `nil` until the follower has accepted the offer.
         var window: SnapshotWindow?
-        /// The next tick offers it again.
+        /// The follower refused the offer, which the next tick repeats.
         var wasRefused = false
         let log: (any LogStateMachine)?
-        /// How much of the log's growth the limits know of.
+        /// The log's growth that has been reported to the limits.
         var reportedBytes: Int
         var delivery = Delivery.sent
         var lastActivity: UInt64
@@ -57,7 +57,7 @@ final class SnapshotSenders: @unchecked Sendable {
             reportedBytes = log?.appendedBytes ?? 0
         }
 
-        /// The follower has all of it, and installs it.
+        /// Whether the follower has the whole content and is installing it.
         var isDelivered: Bool {
             window?.hasSentLast == true && window?.received == content?.source.byteCount
         }
@@ -81,14 +81,14 @@ final class SnapshotSenders: @unchecked Sendable {
     private static let maxTries = 20
 
     private var transfers: [Transfer] = []
-    /// Those that have a slot.
+    /// The transfers that have a slot.
     private var started: [Transfer] = []
 
     var isEmpty: Bool { transfers.isEmpty }
 
     // MARK: Offering
 
-    /// Takes the message by which the core wants a follower to get a snapshot.
+    /// Starts a transfer for a snapshot message of the core.
     func offer(_ message: Message, from replica: PartitionReplica) {
         if let old = transfers.first(where: { $0.replica === replica && $0.peer == message.to }) {
             end(old)
@@ -225,6 +225,8 @@ final class SnapshotSenders: @unchecked Sendable {
         replica.manager.metrics.snapshotsSent.increment()
     }
 
+    /// Retries a refused offer on the next tick, unless that blocks transfers to other peers.
+    ///
     /// All leaders share a follower's slots, and after a failure the core would wait for seconds.
     private func refused(_ transfer: Transfer) {
         let blocksOthers = transfers.contains { !$0.isStarted && $0.peer != transfer.peer }

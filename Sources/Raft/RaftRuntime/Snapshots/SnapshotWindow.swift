@@ -3,18 +3,18 @@
 /// A follower acknowledges a chunk once it has written it, so a slow disk shrinks the window as a
 /// slow link does.
 struct SnapshotWindow {
-    /// Chunks in flight at most, and so what a follower queues.
+    /// The maximum number of chunks in flight, which also bounds a follower's queue.
     static let maxChunks = 8
     private static let firstChunkBytes = 16 << 10
 
     private struct Chunk {
         let end: UInt64
-        /// All bytes in flight once it was sent.
+        /// The total bytes in flight just after this chunk was sent.
         let inFlight: Int
         let sentAt: Int64
     }
 
-    /// What the follower has.
+    /// The number of bytes that the follower has.
     private(set) var received: UInt64
     /// Where the next chunk begins.
     private(set) var next: UInt64
@@ -22,14 +22,15 @@ struct SnapshotWindow {
     /// Oldest first.
     private var chunks: [Chunk] = []
     private var limit = CatchUpWindow()
-    /// From here on the follower has passed over nothing.
+    /// The offset since which the follower has skipped no bytes.
     private var runStart: UInt64
 
     init(from offset: UInt64) { (received, next, runStart) = (offset, offset, offset) }
 
-    /// The size of the next chunk for a follower that may pass over it.
+    /// The size of the next chunk for a follower that may skip it.
     ///
-    /// Chunks begin small, or each snapshot would cost a few whole ones that the follower has.
+    /// Chunks start small, or each snapshot would waste a few full chunks that the follower already
+    /// has.
     var growingChunkBytes: Int { max(Self.firstChunkBytes, 7 * Int(min(next - runStart, 1 << 30))) }
 
     func takesChunk(isPipelined: Bool) -> Bool {
@@ -44,7 +45,7 @@ struct SnapshotWindow {
         chunks.append(Chunk(end: next, inFlight: Int(next - received), sentAt: now))
     }
 
-    /// The follower may pass over what it has in another way, or have lost what it had.
+    /// Records the follower's offset, which may jump ahead (skipped bytes) or back (lost bytes).
     mutating func acknowledged(_ offset: UInt64, now: Int64) {
         guard offset >= received else { return self = Self(from: offset) }
         if let chunk = chunks.first(where: { $0.end == offset }) {

@@ -1,29 +1,32 @@
 package import Raft
 
-/// Why and until when a replica neither votes, but maybe for one other, nor campaigns.
+/// The reason why a replica abstains from elections, and the term until which it does.
 ///
-/// It may have voted, or acknowledged entries, and not know it any more. All that was in terms
-/// below `until`. A leader of that term or a later one was elected without this replica's voice, so
-/// it has everything that was ever committed with it; once an entry of such a term is committed
-/// here, this log is as good as any other. Handed to `RaftNode.init(…, abstainUntilTerm:)`.
+/// An abstaining replica does not campaign, and votes for at most one other replica. It may have
+/// lost votes or acknowledged entries, all in terms below `until`. A leader of that term or a later
+/// one was elected without this replica's vote, so it has every entry that this replica helped to
+/// commit. Once an entry of such a term is committed locally, this log is complete again. Passed to
+/// `RaftNode.init(…, abstainUntilTerm:)`.
 package struct Abstention: Equatable, Sendable {
     /// Never renumber: the values are on disk.
     package enum Reason: UInt8, Sendable {
         /// A part of the WAL that may have held records of the group is damaged.
         case damagedLog = 1
-        /// It belongs to the group by what others say, and has no log at all.
+        /// Other nodes list the replica as a member, but it has no log.
         case missingLog = 2
-        /// What the state machine had of the group is gone, though the WAL is not.
+        /// The state machine's data for the group is lost, although the WAL is not.
         case lostState = 3
-        /// It stopped uncleanly while it acknowledged entries from memory; what it synced is intact.
+        /// The replica stopped uncleanly while it acknowledged from memory; synced entries are
+        /// intact.
         case cachedEntries = 4
     }
 
     package let until: Term
     package let reason: Reason
-    /// Of two voters, the other: it has everything that was ever committed, and needs this vote.
+    /// In a group of two voters, the other voter, which has every committed entry and needs this
+    /// vote.
     ///
-    /// It has to be the one that leads: of two that lost entries nobody knows what is missing.
+    /// That voter must be the leader: if both lost entries, neither knows what is missing.
     package let votesFor: ReplicaID?
 
     package init(until: Term, reason: Reason, votesFor: ReplicaID? = nil) {
@@ -35,14 +38,14 @@ package struct Abstention: Equatable, Sendable {
     /// Whether entries that were synced may be gone.
     package var mayLackSyncedEntries: Bool { reason != .cachedEntries }
 
-    /// Nothing is known of the terms it voted in: it must come back under another id.
+    /// Whether the replica's past terms are unknown, so that it must rejoin under a new id.
     package var isForGood: Bool { until == .unreachable }
 }
 
 extension Term {
-    /// No replica ever gets there.
+    /// A term that no replica ever reaches.
     package static var unreachable: Term { Term(.max) }
 
-    /// The term after it; whatever a disk says, there is one.
+    /// The next term, saturating so that no value read from disk can overflow.
     var fence: Term { self < .unreachable ? next : .unreachable }
 }

@@ -2,12 +2,12 @@ package import Bytes
 import Raft
 package import WriteAheadLog
 
-/// An entry's payload, for a worker to read while the log goes on.
+/// An entry's payload, which a worker can read while the log keeps changing.
 package enum DetachedPayload: Sendable {
     case memory(ByteSlice)
     case wal(WALPosition)
 
-    /// Blocks.
+    /// Reads the payload; may block.
     package func read(from wal: GroupCommitWAL) throws(WALError) -> ByteSlice {
         switch self {
         case .memory(let payload): return payload
@@ -17,7 +17,7 @@ package enum DetachedPayload: Sendable {
 }
 
 extension WALRaftStorage {
-    /// Of the normal entries, committed or not, except those that only an entry store has.
+    /// The payloads of all normal entries, committed or not, except those only in an entry store.
     package var detachedPayloads: [DetachedPayload] {
         window.indices.compactMap { index -> DetachedPayload? in
             let slot = window[index]

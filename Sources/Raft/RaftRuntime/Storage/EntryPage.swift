@@ -10,7 +10,7 @@ struct EntryPage: Sendable {
     /// The first entry of which the WAL has only a reference.
     let firstStored: LogIndex?
 
-    /// Blocks; after an error `payloads` has those that were read before it.
+    /// Reads the entries and blocks; after an error, `payloads` has those that were read before it.
     func read(from wal: GroupCommitWAL, into payloads: inout [ByteSlice]) throws {
         let count = firstStored.map(first.distance(to:)) ?? positions.count
         try wal.read(Array(positions[..<count]), into: &payloads)

@@ -3,16 +3,16 @@ package import Raft
 
 /// Makes large entries durable outside the WAL, which then holds only a reference to each.
 ///
-/// A state machine that would write the same bytes again anyway saves a write this way. The store
-/// lives on its replica's loop:
+/// This saves a write for a state machine that would write the same bytes again anyway. The store
+/// runs on its replica's loop:
 ///
-/// 1. The replica offers what waits to be written, with ``takes(_:)``.
+/// 1. The replica offers its staged entries, with ``takes(_:)``.
 /// 2. When it can write, the store calls ``PartitionReplica/beginStoreWrite()``.
 /// 3. Once the bytes are synced, it calls ``PartitionReplica/endStoreWrite(_:)``.
 ///
 /// A write may overwrite entries that are no longer in the log: it begins only when the record that
-/// replaced them is durable, so recovery cannot reach their references. After a restart the store checks
-/// its bytes and hands them to ``WALRaftStorage/loadStoredEntries(_:)``.
+/// replaced them is durable, so recovery cannot reach their references. After a restart the store
+/// checks its bytes and passes them to ``WALRaftStorage/loadStoredEntries(_:)``.
 package protocol EntryStore: AnyObject {
     /// Smaller entries are not counted in an offer.
     var leastEntryBytes: Int { get }
@@ -40,7 +40,7 @@ package struct EntryOffer: Sendable {
 package struct StoredEntry: Sendable {
     package let index: LogIndex
     package let term: Term
-    /// Where the store has it, in a format that only the store knows.
+    /// The entry's location, in a format that only the store knows.
     package let locator: ByteSlice
 
     package init(index: LogIndex, term: Term, locator: ByteSlice) {

@@ -9,7 +9,7 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
     // Unchecked: confined to `loop`.
     private enum State {
         case idle
-        /// The number tells this sync's completion from a repeated one of an earlier sync.
+        /// The number distinguishes this sync's completion from a duplicate of an earlier one.
         case syncing(number: UInt64, done: (Result<Void, any Error>) -> Void)
         /// A sync failed. What the storage holds is unknown, so no later sync counts.
         case failed
@@ -33,7 +33,7 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
 
     // MARK: Starting
 
-    /// Whether no replica was ever started on it: ``initialize(voters:_:)`` sets a term.
+    /// Whether no replica was ever started on the storage; ``initialize(voters:_:)`` sets a term.
     var isEmpty: Bool { storage.hardState.term == .zero }
 
     /// Whether it holds no more than ``initialize(voters:_:)`` writes, and so no vote or entry.
@@ -43,7 +43,7 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
             && state.vote == nil
     }
 
-    /// Makes it the durable log of a new group, or with `nil` of a replica that joins one.
+    /// Initializes and syncs the log of a new group or, if `voters` is nil, of a joining replica.
     func initialize(voters: [ReplicaID]?, _ done: @escaping (Result<Void, any Error>) -> Void) {
         let (index, term) = WALRaftStorage.bootstrapBase
         let base =
@@ -63,7 +63,8 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
         if index <= lastIndex, try storage.term(at: index) == term {
             truncatePrefix(through: index)
         } else {
-            // The state machine took a snapshot, and the process ended before the log knew of it.
+            // The state machine installed a snapshot, and the process ended before the log recorded
+            // it.
             let membership = membership ?? base.membership
             reset(to: SnapshotMetadata(index: index, term: term, membership: membership))
         }
@@ -71,11 +72,11 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
 
     func attach(to replica: PartitionReplica) { self.replica = replica }
 
-    // The storage has no place for these, so a replica that lost entries fails instead of abstaining.
+    // The storage cannot persist these, so a replica that lost entries fails instead of abstaining.
     var abstention: Abstention? { nil }
     var earlierEnd: LogPosition { .zero }
 
-    /// It is initialized durably before its replica starts.
+    /// Always true, because the storage is initialized durably before its replica starts.
     var isRemembered: Bool { true }
 
     // MARK: Reading
@@ -111,7 +112,7 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
         guard readRetry == nil else { return }
         readRetry = loop.schedule(after: Self.readRetryNanoseconds) { [self] in
             readRetry = nil
-            // A sync is how the storage reports that the read has failed for good.
+            // Request a sync, whose failure is how the storage reports a permanent read error.
             hasPending = true
             replica?.logIsReadable()
         }

@@ -1,24 +1,24 @@
 import Bytes
 import Raft
 
-/// What the WAL keeps of a group beside its entries, as one record's payload.
+/// The payload of a WAL record that holds a group's state apart from its entries.
 ///
-/// Layout, integers most significant byte first:
+/// Layout, with big-endian integers:
 ///
-///     version u8 (3, or from feature level 4 on 4, which is the cache mark)
+///     version u8 (3; from feature level 4 on, 4 if the cache mark is set)
 ///     vote u64 (0: none) | commit u64
 ///     base index u64 | base term u64
-///     last index u64 | last term u64: where the log ended when the record was written
-///     abstains: reason u8 (0: it does not) | until term u64 | votes for u64 (0: nobody)
-///     where the log ended in an earlier life: term u64 | index u64
+///     last index u64 | last term u64: the end of the log when the record was written
+///     abstention: reason u8 (0: none) | until term u64 | votes for u64 (0: nobody)
+///     the end of the log in an earlier incarnation: term u64 | index u64
 ///     voters | outgoing voters | learners | learners next: each a u16 count and u64 ids
-///     leaves the joint configuration by itself: u8
+///     leaves the joint configuration automatically: u8
 ///
-/// The term is the record header's. The last such record of a group counts.
+/// The term is in the record's header. A group's last state record supersedes the earlier ones.
 struct GroupStateRecord: Equatable {
     private static let version: UInt8 = 3
     private static let markedVersion: UInt8 = 4
-    /// Without the ids: three u8, ten u64 and four u16.
+    /// The size without the ids: three u8, ten u64 and four u16.
     private static let fixedBytes = 3 + 10 * 8 + 4 * 2
 
     var hardState: HardState
@@ -110,7 +110,7 @@ struct GroupStateRecord: Equatable {
         lastTerm = Term(try reader.read())
         let reason: UInt8 = try reader.read()
         let until: UInt64 = try reader.read()
-        // Version 2 did not know whom an abstention votes for.
+        // Version 2 has no field for the replica that an abstainer votes for.
         let choice: UInt64 = version > 2 ? try reader.read() : 0
         abstention = Abstention.Reason(rawValue: reason).map {
             Abstention(
@@ -154,7 +154,7 @@ struct GroupStateRecord: Equatable {
 }
 
 extension LogIndex {
-    /// Refuses an index that no log reaches: counting on from it could overflow.
+    /// Rejects an index so high that later additions could overflow.
     init(stored value: UInt64) throws(MalformedBytes) {
         guard value < 1 << 63 else { throw .invalidLength(Int64(clamping: value)) }
         self.init(value)

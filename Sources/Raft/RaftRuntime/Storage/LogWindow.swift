@@ -1,8 +1,8 @@
 import Raft
 
-/// The entries a storage holds, from the one after its base.
+/// The entries that a storage holds, starting after its base.
 ///
-/// `Slot` is what is kept of an entry beside its index.
+/// `Slot` is the data that is kept per entry, apart from its index.
 struct LogWindow<Slot> {
     private(set) var base: LogIndex
     private(set) var baseTerm: Term
@@ -20,7 +20,7 @@ struct LogWindow<Slot> {
     var count: Int { slots.count }
     var isEmpty: Bool { slots.isEmpty }
 
-    /// Of all entries, rising.
+    /// The indexes of all entries, in ascending order.
     var indices: some Sequence<LogIndex> { (0..<count).lazy.map { [base] in base + 1 + $0 } }
 
     func contains(_ index: LogIndex) -> Bool { index > base && index <= lastIndex }
@@ -42,13 +42,13 @@ struct LogWindow<Slot> {
         return term(self[index])
     }
 
-    /// Throws unless an entry is here.
+    /// Throws unless the window contains `index`.
     func check(_ index: LogIndex) throws(RaftLogReadError) {
         guard index > base else { throw .compacted }
         guard index <= lastIndex else { throw .beyondLastIndex }
     }
 
-    /// Throws unless all of a range is here.
+    /// Throws unless the window contains all of `range`.
     func check(_ range: Range<LogIndex>) throws(RaftLogReadError) {
         guard range.lowerBound > base else { throw .compacted }
         guard range.upperBound <= lastIndex + 1 else { throw .beyondLastIndex }
@@ -67,7 +67,7 @@ struct LogWindow<Slot> {
         precondition(index <= lastIndex, "dropping through \(index), past the end \(lastIndex)")
         baseTerm = term(self[index])
         let isAll = index == lastIndex
-        // Once a flush: what moves up is little beside what was written.
+        // This runs once per flush, and moves few slots compared with the entries written.
         if isAll && slots.capacity >= 4096 {
             slots = []
         } else {
@@ -76,7 +76,7 @@ struct LogWindow<Slot> {
         base = index
     }
 
-    /// Recovery did not know it: the entry was gone with its file.
+    /// Sets the base's term, which recovery could not read because its file was released.
     mutating func setBaseTerm(_ term: Term) { baseTerm = term }
 
     /// Starts over after a snapshot.
@@ -87,7 +87,7 @@ struct LogWindow<Slot> {
     }
 }
 
-/// Entries from the start of a range, as many as fit the bytes but at least one.
+/// Returns entries from the start of `range`: as many as fit in `maxBytes`, and at least one.
 func page(
     of range: Range<LogIndex>,
     maxBytes: Int,

@@ -1,9 +1,9 @@
 package import Bytes
 package import Raft
 
-/// What a group's state record in the WAL says about its log; for tools that start no replica.
+/// The log range in a group's WAL state record, for tools that start no replica.
 package struct RecordedLogRange: Sendable {
-    /// The last entry that only the state machine needs to have.
+    /// The log's base: entries up to this index need to exist only in the state machine.
     package let base: UInt64
     package let last: UInt64
     package let lastTerm: UInt64

@@ -2,35 +2,35 @@ package import Bytes
 package import Raft
 package import WriteAheadLog
 
-/// The groups that a node's WAL told of, until each is taken over by the loop that will own it.
+/// The groups recovered from a node's WAL, until each is handed to the loop that will own it.
 ///
-/// | what the WAL has of a group | with other voters | with none |
+/// | the group's records in the WAL | with other voters | without other voters |
 /// |---|---|---|
-/// | all it wrote | goes on | goes on |
-/// | all but what damage may have taken | abstains until repaired | refused |
-/// | nothing, and nothing was lost | goes on: it never promised anything | goes on |
-/// | nothing, because the whole WAL is gone | abstains for good | refused |
+/// | complete | continues | continues |
+/// | possibly incomplete because of damage | abstains until repaired | refused |
+/// | none, and nothing was lost | continues: it never voted or acknowledged | continues |
+/// | none, because the whole WAL is gone | abstains permanently | refused |
 package final class RecoveredGroups: @unchecked Sendable {
     // Unchecked: filled while the node starts, then confined to the loop that hands the groups out.
     private let replica: ReplicaID
     private var storages: [UInt64: WALRaftStorage] = [:]
-    /// The last one asked for; records of a group come in runs.
+    /// The storage that was looked up last, since a group's records come in runs.
     private var latest: WALRaftStorage?
     /// In log order.
     package private(set) var damage: [WALDamage] = []
-    /// By group, the log's end that its last record names, where those entries were not found.
+    /// Per group, the log end in its last state record, if the entries up to it were not found.
     private var unseenEnds: [UInt64: LogIndex] = [:]
     private var isLogNew = false
     private var memoryLeft: Int
 
     /// Up to this size an entry costs less to keep than to read again.
     private static let smallBytes = 16 << 10
-    /// What a copy takes beside its bytes.
+    /// The memory overhead of a copied payload.
     private static let copyOverhead = 64
 
     /// - Parameters:
-    ///   - replica: This node.
-    ///   - memoryBytes: For small entries, which are kept as they are found; all others are read
+    ///   - replica: The id of this node.
+    ///   - memoryBytes: The budget for keeping small entries in memory. All other entries are read
     ///     again when they are needed.
     package init(replica: ReplicaID, memoryBytes: Int = 0) {
         self.replica = replica
@@ -66,24 +66,24 @@ package final class RecoveredGroups: @unchecked Sendable {
         }
         let new = WALRaftStorage(group: group, membership: Membership())
         new.replica = replica
-        // Its first records may have been lost before this one.
+        // The group's first records may have been lost in earlier damage.
         if let last = damage.last { new.recoverDamage(highestTerm: Term(last.highestTerm)) }
         storages[group] = new
         latest = new
         return new
     }
 
-    /// Any group may have lost records here.
+    /// Records a damaged part of the WAL, in which any group may have lost records.
     package func take(_ damage: WALDamage) {
         self.damage.append(damage)
-        // The entries may have been moved to here, uncommitted.
+        // The missing entries may be uncommitted ones that were moved into the damaged part.
         unseenEnds = [:]
         for storage in storages.values {
             storage.recoverDamage(highestTerm: Term(damage.highestTerm))
         }
     }
 
-    /// The WAL is open: whether there was one before.
+    /// Finishes reading the WAL; `isNew` is true if no WAL existed before.
     package func opened(isNew: Bool) {
         isLogNew = isNew
         latest = nil
@@ -98,18 +98,19 @@ package final class RecoveredGroups: @unchecked Sendable {
 
     package func has(_ group: UInt64) -> Bool { storages[group] != nil }
 
-    /// The lowest WAL file that each of them needs.
+    /// The oldest WAL file that each of those groups needs.
     package var oldestFiles: [UInt64: UInt64] { storages.mapValues(\.oldestFile) }
 
-    /// Hands over what the WAL has of a group.
+    /// Hands over a group's recovered storage.
     ///
     /// - Parameters:
-    ///   - group: Its number.
-    ///   - membership: Who belongs to it, if the WAL does not know better; empty for a joiner.
-    ///   - isNew: It was made just now, so that no replica of it can have promised anything.
-    /// - Returns: Its storage; to be finished with
+    ///   - group: The group's id.
+    ///   - membership: The membership to use if the WAL has none; empty for an added replica.
+    ///   - isNew: Whether the group was just created, so that no replica of it can have voted or
+    ///     acknowledged entries.
+    /// - Returns: The storage, on which the caller must call
     ///   ``WALRaftStorage/finishRecovery(applied:term:membership:)``.
-    /// - Throws: when this replica has lost what no other has.
+    /// - Throws: An error if this replica has lost data that no other replica has.
     package func storage(
         of group: UInt64,
         membership: Membership,
@@ -127,24 +128,27 @@ package final class RecoveredGroups: @unchecked Sendable {
         return storage
     }
 
-    /// Keeps what there is: without it, and the damage gone with its file, the next start would take
-    /// what the state machine has for all there ever was.
+    /// Marks a group as refused and keeps its records.
+    ///
+    /// Without the mark, once the damaged file is released, the next start would treat the state
+    /// machine's data as complete.
     private func refuse(_ storage: WALRaftStorage) -> RecoveryError {
         storage.refuse()
         putBack(storage)
         return .damaged(group: storage.group, damage)
     }
 
-    /// Groups that cannot go on, by rising number; until they are deleted they are kept, see
-    /// ``WALRaftStorage/writeAgain(in:on:reader:)``.
+    /// The groups that cannot continue, sorted by id.
+    ///
+    /// They are kept until they are deleted; see ``WALRaftStorage/writeAgain(in:on:reader:)``.
     package var refused: [WALRaftStorage] {
         storages.values.filter(\.isRefused).sorted { $0.group < $1.group }
     }
 
-    /// The group is deleted for good.
+    /// Forgets a group that is permanently deleted.
     package func forget(_ group: UInt64) { storages[group] = nil }
 
-    /// Takes back what was handed over and not touched.
+    /// Takes back a storage that was handed over and not modified.
     func putBack(_ storage: WALRaftStorage) { storages[storage.group] = storage }
 
     private func unknown(
@@ -155,7 +159,7 @@ package final class RecoveredGroups: @unchecked Sendable {
         let storage = WALRaftStorage(group: group, membership: membership)
         storage.replica = replica
         guard !isNew && (isLogNew || !damage.isEmpty) else { return storage }
-        // A joiner learns of the others from their leader.
+        // An added replica learns the membership from the leader.
         guard membership.members.isEmpty || storage.hasOtherVoters(than: replica) else {
             throw damage.isEmpty ? .missing(group: group) : refuse(storage)
         }
@@ -164,8 +168,7 @@ package final class RecoveredGroups: @unchecked Sendable {
         return storage
     }
 
-    /// The groups whose replica was removed from this node, of which term and vote are kept; empty
-    /// afterwards.
+    /// Removes and returns the tombstones (term and vote) of replicas removed from this node.
     package func takeRemoved() -> [WALRaftStorage] {
         let removed = groups.compactMap { storages[$0] }.filter(\.isRemoved)
         for storage in removed {
@@ -175,14 +178,14 @@ package final class RecoveredGroups: @unchecked Sendable {
         return removed
     }
 
-    /// Empty once the group is taken over.
+    /// Returns a group's payloads; the result is empty once the group has been handed over.
     package func detachedPayloads(of group: UInt64) -> [DetachedPayload] {
         storages[group]?.detachedPayloads ?? []
     }
 
-    /// The groups nobody has taken over, nor will: they left this node while it was down.
+    /// Removes and returns the unclaimed groups, which left this node while it was down.
     ///
-    /// Of each, term and vote are left. Those that `isWanted` may yet be taken over.
+    /// Only the term and vote of each are kept. Groups for which `isWanted` is true stay available.
     package func takeLeft(unless isWanted: (_ group: UInt64) -> Bool) -> [WALRaftStorage] {
         let left = groups.filter { !isWanted($0) }.compactMap { storages.removeValue(forKey: $0) }
         for storage in left {
@@ -193,11 +196,11 @@ package final class RecoveredGroups: @unchecked Sendable {
     }
 }
 
-/// Why a replica cannot start from what its node's WAL has.
+/// The reason why a replica cannot start from its node's WAL.
 package enum RecoveryError: Error, Equatable, CustomStringConvertible {
-    /// Entries it acknowledged may be gone, and nobody else has them.
+    /// Acknowledged entries may be lost, and no other replica has them.
     case damaged(group: UInt64, [WALDamage])
-    /// The WAL was new, and the group was not.
+    /// The WAL is new, but the group existed before.
     case missing(group: UInt64)
 
     package var description: String {

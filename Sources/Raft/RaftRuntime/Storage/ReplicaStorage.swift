@@ -1,13 +1,14 @@
 package import Raft
 package import WriteAheadLog
 
-/// What a replica runs on: a log, and a way to make its changes durable.
+/// The storage of a replica: a log, and a way to make its changes durable.
 ///
-/// There are two: ``WALRaftStorage``, and ``ExternalLogStorage`` around any ``RaftLogStorage``.
+/// The two implementations are ``WALRaftStorage``, and ``ExternalLogStorage``, which wraps any
+/// ``RaftLogStorage``.
 package protocol ReplicaStorage: RaftLogStorage {
     /// Set while the replica must neither vote nor campaign.
     var abstention: Abstention? { get }
-    /// Where the log ended when the replica left this node, until it is that long again.
+    /// The end of the log when the replica left this node, until the log reaches it again.
     var earlierEnd: LogPosition { get }
     /// Whether the next start will know of the replica.
     var isRemembered: Bool { get }
@@ -46,7 +47,7 @@ extension WALRaftStorage: ReplicaStorage {
         takePending(into: &records)
     }
 
-    /// Offers the waiting entries to `store`; false if they are to go through the WAL now.
+    /// Offers the staged entries to `store`, and returns false if they must go to the WAL instead.
     func offerPending(to store: any EntryStore) -> Bool {
         guard let offer = staged.offer(ofEntriesFrom: store.leastEntryBytes) else { return false }
         return store.takes(offer)

@@ -25,7 +25,7 @@ struct StagedRecords {
     }
 
     private var records: [WALRecord] = []
-    /// How many of them may wait for the next: nothing depends on them.
+    /// The number of records that may wait for the next one, because nothing depends on them.
     private var resting = 0
     private var storeWrite = StoreWrite.idle
     /// Some are older entries that move to a later WAL file, and a store takes only new ones.
@@ -40,7 +40,7 @@ struct StagedRecords {
 
     var payloadBytes: Int { records.reduce(0) { $0 + $1.payload.count } }
 
-    /// Whether there is more among them than elections and short commands write.
+    /// Whether any staged entry is larger than those of elections and short commands.
     var hasLongEntry: Bool {
         records.contains { $0.kind == .entry && $0.payload.count > Self.shortBytes }
     }
@@ -124,7 +124,7 @@ struct StagedRecords {
         return first...last
     }
 
-    /// Replaces the payloads of the stored entries by references; `stored` is by rising index.
+    /// Replaces the payloads of the stored entries by references; `stored` is sorted by index.
     mutating func endStoreWrite(_ stored: [StoredEntry], through ready: UInt64) {
         switch storeWrite {
         case .idle, .written: return

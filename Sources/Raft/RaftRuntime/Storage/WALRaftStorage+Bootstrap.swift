@@ -1,13 +1,13 @@
 package import Raft
 
 extension WALRaftStorage {
-    /// The log of a new group whose first members all start it with the same membership.
+    /// Creates the log of a new group, whose initial members all start with the same membership.
     ///
-    /// It begins after an entry 1 that nobody ever wrote: whoever joins later, with nothing, is
-    /// brought a snapshot and with it the membership.
+    /// The log begins after an entry 1 that was never written. A replica that joins later with an
+    /// empty log is therefore sent a snapshot, which includes the membership.
     ///
-    /// Where an earlier life of it may have voted up to some term, and it is not known for whom, the
-    /// replica has no vote left there.
+    /// If an earlier incarnation of the replica may have voted in terms up to `voted`, for unknown
+    /// candidates, the replica cannot vote again in those terms.
     package static func bootstrapped(
         group: UInt64,
         membership: Membership,
@@ -25,21 +25,21 @@ extension WALRaftStorage {
         return storage
     }
 
-    /// What a group's first members start after.
+    /// The index and term after which the logs of a group's initial members start.
     package static var bootstrapBase: (index: LogIndex, term: Term) { (LogIndex(1), Term(1)) }
 
-    /// Whether this is a first member's log as it began: the replica may have voted, but has
+    /// Whether this is an initial member's log unchanged: the replica may have voted, but has
     /// acknowledged nothing.
     package var isAsFounded: Bool {
         base.index == Self.bootstrapBase.index && lastIndex == base.index
             && hardState.commit <= base.index && abstention == nil && !isInDoubt
     }
 
-    /// The log of a replica that joins a group: empty, until the leader brings what is in it.
+    /// Creates the empty log of a replica that joins a group, which the leader then fills.
     ///
-    /// An earlier life of it may have had a part in the group up to `end`, of which nothing is known
-    /// any more: it listens to no leader of an earlier term, and does not campaign before its log
-    /// has come as far.
+    /// An earlier incarnation of the replica may have taken part in the group up to `end`, with a
+    /// log that is lost. The replica then ignores leaders of earlier terms, and does not campaign
+    /// before its log reaches `end`.
     package static func joining(group: UInt64, after end: LogPosition = .zero) -> WALRaftStorage {
         let storage = WALRaftStorage(group: group, membership: Membership())
         storage.hardState.term = end.term

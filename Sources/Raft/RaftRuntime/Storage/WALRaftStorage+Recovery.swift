@@ -3,30 +3,31 @@ import Platform
 package import Raft
 package import WriteAheadLog
 
-/// What of a group may have been lost with a damaged part of the WAL.
+/// The state of a group that may have been lost in a damaged part of the WAL.
 ///
-/// | doubt | ends with | because |
+/// | doubt | is resolved by | because |
 /// |---|---|---|
-/// | entries | an entry that follows the last one in its term, or the committed ones | none before it was replaced |
-/// | entries | a state record that names the log's end as it was found | equal ends are equal logs |
-/// | votes | a state record | it has term and vote as of then |
+/// | entries | an entry that follows the last one in its term, or the committed ones | no earlier entry was replaced |
+/// | entries | a state record that names the log's end as it was found | logs with equal ends are equal |
+/// | votes | a state record | it has the term and vote of that time |
 ///
-/// Until then entries are passed over: what lies between them and the log's end is not known.
+/// Until then, entries are skipped, because the entries between them and the log's end are unknown.
 struct Doubt {
-    /// Above every term in which the group may have written what is lost or passed over.
+    /// A term above all terms in which the group may have written lost or skipped records.
     var fence: Term
-    /// Known before the damage: up to here no entry was ever replaced.
+    /// The commit index before the damage, up to which no entry was ever replaced.
     var committed: LogIndex
     var entries = true
     var votes = true
-    /// The last change of membership among the entries that are passed over.
+    /// The index of the last membership change among the skipped entries.
     var hiddenChange = LogIndex.zero
 }
 
 extension WALRaftStorage {
-    /// Takes in a record the WAL found on start; called in log order.
+    /// Replays a record that the WAL found at startup; called in log order.
     ///
-    /// - Returns: The log's end according to a state record, if the entries up to it were not found.
+    /// - Returns: The log's end according to a state record, if the entries up to it were not
+    ///   found.
     @discardableResult
     package func recover(
         kind: WALRecord.Kind,
@@ -45,7 +46,8 @@ extension WALRaftStorage {
             _ = try EntryReference.decode(payload)
             recover(index, term, .normal, payload, in: .store, at: position)
         case .configurationEntry:
-            // Few and small; needed to know the membership where the log begins.
+            // Keep these in memory: they are few and small, and determine the membership at the
+            // log's base.
             recover(index, term, .configuration, payload, in: .memory, at: position)
         case .hardState:
             let record = try GroupStateRecord(decoding: payload, term: term)
@@ -66,9 +68,11 @@ extension WALRaftStorage {
         return nil
     }
 
-    /// The entries through `index` went with released files, so the state machine must have them.
+    /// Records that the entries through `index` were in released files, so the state machine must
+    /// have them.
     ///
-    /// The recorded commit index may be lower: it is not written each time that it advances.
+    /// The recorded commit index may be lower, because it is not written each time that it
+    /// advances.
     func recoverReleased(through index: LogIndex) {
         hardState.commit = max(hardState.commit, index)
     }
@@ -84,8 +88,8 @@ extension WALRaftStorage {
     private func recover(base recorded: SnapshotMetadata) {
         if recorded.index >= recordedBase.index { recordedBase = recorded }
         guard recorded.index >= window.base else {
-            // The entries between went with files that were freed; a change of membership among
-            // them would have its own record, durable before its file could go.
+            // The entries in between were in released files. A membership change among them would
+            // have its own state record, which was durable before its file was released.
             base.membership = recorded.membership
             return
         }
@@ -101,8 +105,10 @@ extension WALRaftStorage {
         if let committed = doubt?.committed { doubt?.committed = max(committed, recorded.index) }
     }
 
-    /// What was found beyond the end that a state record names was no part of the log any more:
-    /// damage that went with its file since had parted it from the rest.
+    /// Drops recovered entries beyond the end that a state record names.
+    ///
+    /// They are no longer part of the log: damage, in a file that has since been released, had
+    /// separated them from the rest.
     private func recoverEnd(of record: GroupStateRecord) {
         guard record.last < lastIndex else { return }
         guard record.last < window.base else { return truncateSuffix(from: record.last + 1) }
@@ -125,8 +131,8 @@ extension WALRaftStorage {
     ) {
         let term = Term(rawTerm)
         guard index > min(window.base, recordedBase.index) else { return }
-        // Moved to a later file, maybe not together with those that follow it: where it was counts,
-        // as long as that is there.
+        // This is a copy that was moved to a later file, possibly without the entries after it. The
+        // original position is used as long as it exists.
         if window.contains(index), window[index].term == term { return }
         if let doubt, doubt.entries {
             let follows = index == lastIndex + 1 && term == lastTerm
@@ -140,9 +146,9 @@ extension WALRaftStorage {
             self.doubt?.hiddenChange = .zero
         }
         if index > lastIndex + 1 || index <= window.base {
-            // The entries before it went with a file that was freed: the state machine has them, or
-            // ``finishRecovery(applied:term:)`` will tell. Or what was first so far, this one
-            // replaces, and those it follows were in that file.
+            // The preceding entries were in a released file. The state machine must have them,
+            // which ``finishRecovery(applied:term:)`` checks. Or this entry replaces the first one
+            // found so far, and its predecessors were in that file.
             startOver(before: index)
         } else if index <= lastIndex {
             truncateSuffix(from: index)
@@ -172,7 +178,7 @@ extension WALRaftStorage {
 
     // MARK: Damage
 
-    /// Records of this group may have been lost here, none of a term above `highestTerm`.
+    /// Records damage in which this group may have lost records of terms up to `highestTerm`.
     package func recoverDamage(highestTerm: Term) {
         let known = min(window.base, recordedBase.index)
         let committed = min(max(hardState.commit, known), lastIndex)
@@ -197,10 +203,11 @@ extension WALRaftStorage {
         self.doubt = doubt.entries ? doubt : nil
     }
 
-    /// Whether entries or a vote may have been lost that this replica had promised to keep.
+    /// Whether this replica may have lost a vote or entries that it had acknowledged.
     package var isInDoubt: Bool { doubt != nil }
 
-    /// Whether any other replica has what this one may have lost.
+    /// Returns whether the group has another voter, which would have what this replica may have
+    /// lost.
     package func hasOtherVoters(than replica: ReplicaID) -> Bool {
         let membership = memberships(from: hardState.commit)[0]
         return (membership.voters + membership.outgoingVoters).contains { $0 != replica }
@@ -218,13 +225,14 @@ extension WALRaftStorage {
         return all
     }
 
-    /// Of a group of two voters, for sure, the other: it has all that was ever committed.
+    /// Returns the other voter if the group certainly has two; that voter has every committed
+    /// entry.
     ///
-    /// They became two jointly (``PartitionReplica/proposeChange(_:)``), so it has what was committed
-    /// before, too. With a learner, the change that makes a third voter of it may be among what is
-    /// lost.
+    /// The group became two voters through a joint change (``PartitionReplica/proposeChange(_:)``),
+    /// so the other voter also has the entries committed before that. If there is a learner, the
+    /// lost entries may include the change that promotes it to a third voter.
     private func otherOfTwo(than replica: ReplicaID?, from commit: LogIndex) -> ReplicaID? {
-        // What the state machine has it knows with the membership as of then.
+        // A skipped change is harmless only at or below the base, whose membership includes it.
         guard doubt?.hiddenChange ?? .zero <= base.index else { return nil }
         let memberships = memberships(from: commit)
         let areTwo = memberships.allSatisfy { membership in
@@ -236,13 +244,13 @@ extension WALRaftStorage {
         return areTwo && others.count == 1 ? others.first : nil
     }
 
-    /// No other voter has what this one may have lost: a gap in its log is an error, whatever the
-    /// reason.
+    /// Makes any gap in the log an error, because no other voter has the lost entries.
     func cannotBeRepaired() { lost = nil }
 
-    /// Everything this replica may ever have promised was in terms below `until`.
+    /// Abstains until `term`, which is above all terms in which this replica voted or acknowledged.
     ///
-    /// What was lost before is missing as well: who gets its vote must have had that, too.
+    /// Data lost earlier is still missing, so `other` gets the vote only if any earlier abstention
+    /// names it too.
     @discardableResult
     package func abstain(
         until term: Term,
@@ -259,26 +267,26 @@ extension WALRaftStorage {
         return abstention
     }
 
-    /// What is lost nobody else has: it takes no part any more, and tells the next start.
+    /// Stops the replica permanently, also for later starts, because no other has its lost data.
     func refuse() {
         doubt = nil
         abstain(until: .unreachable, .damagedLog)
     }
 
-    /// It was refused, in this start or an earlier one.
+    /// Whether the replica was refused, in this start or an earlier one.
     var isRefused: Bool { abstention?.isForGood == true && abstention?.reason == .damagedLog }
 
-    /// Goes on without what may be lost, in a way that breaks no promise.
+    /// Continues safely without the records that may be lost.
     ///
-    /// A vote it forgot was for a term below the fence, and it takes part in none of those any
-    /// more; of entries it abstains. The new state is staged at once: read after the damage, it says
-    /// that this log is all there is.
+    /// Any forgotten vote was in a term below the fence, and the replica no longer takes part in
+    /// those terms. If entries are in doubt, it also abstains. The new state record is staged at
+    /// once: when read after the damage, it shows that this log is complete.
     func settleDoubt() {
         guard let doubt else { return }
         if doubt.entries {
             let other = otherOfTwo(than: replica, from: doubt.committed)
             abstain(until: doubt.fence, .damagedLog, votingFor: other)
-            // What replaced the entries behind that may be what is lost.
+            // The lost records may have replaced the entries after `doubt.committed`.
             hardState.commit = min(hardState.commit, doubt.committed)
         }
         self.doubt = nil
@@ -290,16 +298,18 @@ extension WALRaftStorage {
         stageState()
     }
 
-    /// It has no entry, but knows of some that were committed: only the state machine had them, and
-    /// the files of the log they had been in are freed.
+    /// Whether the log has no entries, but a commit index beyond its end.
+    ///
+    /// Only the state machine then has those entries, since their WAL files were released.
     package var leavesAllToStateMachine: Bool {
         lastIndex == window.base && hardState.commit > lastIndex && !isInDoubt
             && abstention?.mayLackSyncedEntries != true
     }
 
-    /// Goes on after an unclean stop that may have taken entries which were acknowledged from memory.
+    /// Continues after an unclean stop that may have lost entries acknowledged from memory.
     ///
-    /// As after damage it goes to the fence and abstains; a graver reason for that stays.
+    /// As after damage, the replica moves to the fence and abstains. An existing, more serious
+    /// reason for the abstention is kept.
     func settleCacheMark() {
         guard hasCacheMark else { return }
         #if CHRONIK_PLANT
@@ -313,12 +323,12 @@ extension WALRaftStorage {
         clearCacheMark()
     }
 
-    /// What the state machine had is gone: the replica starts over with an empty log, to be filled
-    /// by a leader, in a way that breaks no promise.
+    /// Starts over safely with an empty log, for a leader to fill, after the state machine's data
+    /// was lost.
     ///
-    /// The entries it acknowledged were committed, or may have been; as after damage it goes to the
-    /// fence and abstains, so that the next leader is elected by those that have them. That there are
-    /// others is for the caller to make sure of.
+    /// The entries that the replica acknowledged may have been committed. As after damage, it moves
+    /// to the fence and abstains, so that the next leader is elected by replicas that have those
+    /// entries. The caller must make sure that there are other voters.
     package func startOverWithoutState() {
         startOver(after: .zero, .zero, .lostState)
         #if CHRONIK_PLANT
@@ -326,10 +336,12 @@ extension WALRaftStorage {
         #endif
     }
 
-    /// Goes on without the entries from `index` on, because the store has lost that one's payload.
+    /// Continues without the entries from `index` on, because the store has lost that entry's
+    /// payload.
     ///
-    /// They may have been acknowledged, so as after damage to the WAL the replica goes to the fence
-    /// and abstains. Call it after `finishRecovery`, and only if there are other voters.
+    /// The entries may have been acknowledged, so as after damage to the WAL, the replica moves to
+    /// the fence and abstains. Call this after `finishRecovery`, and only if there are other
+    /// voters.
     package func loseEntries(from index: LogIndex) {
         precondition(
             window.contains(index),
@@ -345,10 +357,10 @@ extension WALRaftStorage {
         stageState()
     }
 
-    /// The log is an old copy, which lacks promises of terms below `fence`.
+    /// Handles a log that is an old copy, which may lack votes and entries of terms below `fence`.
     ///
-    /// What it has was true once, and stays. Call it after `finishRecovery`; a log that has been
-    /// taken to the fence before is left as it is.
+    /// The log's entries were valid once, and are kept. Call this after `finishRecovery`. A log
+    /// that has already reached the fence is left unchanged.
     package func wentBack(below fence: Term, votingFor other: ReplicaID?) {
         guard hardState.term < fence else { return }
         goToFence(fence, .lostState, votingFor: other, commit: hardState.commit)
@@ -366,13 +378,14 @@ extension WALRaftStorage {
         hardState = HardState(term: fence, vote: nil, commit: commit)
     }
 
-    /// A leader of `term` counts on entries that are gone, and no damage was found: it was at the end
-    /// of the WAL, where it looks as if a crash had torn what was being written.
+    /// Handles entries that a leader of `term` counts on, and that were lost without visible
+    /// damage.
     ///
-    /// A vote may be gone with them, for a term that had no leader yet: not many above this one. What
-    /// is left was all committed: `leader` counted on more.
+    /// The damage was at the end of the WAL, where it looks like a write torn by a crash. A vote
+    /// may have been lost too, in a term that had no leader yet and so is not far above `term`. All
+    /// remaining entries are committed, since `leader` counted on more.
     ///
-    /// - Returns: How to go on, in the term it names.
+    /// - Returns: The abstention, which names the term to move to.
     func lostEnd(
         in term: Term,
         of replica: ReplicaID,
@@ -385,7 +398,7 @@ extension WALRaftStorage {
 
     private static let lostVotes: UInt64 = 16
 
-    /// Nothing of the log counts but what the state machine holds, through `index`.
+    /// Discards the whole log, keeping only the state machine's data through `index`.
     private func startOver(after index: LogIndex, _ term: Term, _ reason: Abstention.Reason) {
         let fence = max(hardState.term, lastTerm, doubt?.fence ?? .zero, lost ?? .zero).fence
         let membership = base.membership
@@ -396,28 +409,28 @@ extension WALRaftStorage {
         stage(.snapshotMetadata)
     }
 
-    /// Ends recovery: the state machine holds everything through `index`.
+    /// Ends recovery, given that the state machine holds all entries through `index`.
     ///
     /// - Parameters:
-    ///   - index: The last entry applied.
-    ///   - term: Its term.
-    ///   - membership: The membership as of there, if the state machine keeps it; else it is what
-    ///     the log knows.
-    /// - Throws: when entries that were acknowledged are nowhere and there was no damage to explain
-    ///   it: `.compacted` if they should lie between there and the first that was found,
-    ///   `.beyondLastIndex` if after the last.
+    ///   - index: The index of the last applied entry.
+    ///   - term: The term of that entry.
+    ///   - membership: The membership at that index, if the state machine stores it. Otherwise the
+    ///     log's membership is used.
+    /// - Throws: An error if acknowledged entries are missing and no damage explains it:
+    ///   `.compacted` if they are between `index` and the first entry that was found, and
+    ///   `.beyondLastIndex` if they are after the last one.
     package func finishRecovery(
         applied index: LogIndex,
         term: Term,
         membership: Membership? = nil
     ) throws(RaftLogReadError) {
         if index < window.base {
-            // Moved to a file that is damaged, from one that was freed, and not all of them.
+            // Entries were moved from a released file to a damaged one, and only some survived.
             guard lost != nil else { throw .compacted }
             startOver(after: index, term, .damagedLog)
         }
         dropPrefix(through: min(index, lastIndex))
-        // A snapshot was installed that the log knows nothing of, or contradicts.
+        // The state machine installed a snapshot that the log has not recorded, or contradicts.
         let isNews = window.base < index || (window.baseTerm != .zero && window.baseTerm != term)
         if isNews {
             let file = oldestFile
@@ -441,7 +454,8 @@ extension WALRaftStorage {
         guard hardState.commit <= lastIndex else { throw .beyondLastIndex }
         hardState.commit = max(hardState.commit, window.base)
         if hardState.term < term { hardState.term = term }
-        // Before any entry behind it: else the next recovery takes those for the old log's.
+        // Stage this before any later entry, or the next recovery would add that entry to the old
+        // log.
         if isNews { stage(.snapshotMetadata) }
     }
 }

@@ -5,12 +5,12 @@ package import WriteAheadLog
 
 /// The log of a group whose replica cannot be started for now.
 extension WALRaftStorage {
-    /// Writes all that the WAL has of the group again, so that its old files can go.
+    /// Rewrites all of the group's WAL records, so that its old files can be released.
     ///
-    /// Nobody else may touch the storage meanwhile. What damage may have taken is for the start to
-    /// settle: such a log stays where it is, and so does one that there is no room for.
+    /// Nothing else may use the storage meanwhile. A log that may be damaged is not moved, because
+    /// only a start can settle that. Neither is a log for which there is no free space.
     ///
-    /// - Returns: Whether it is durable where it went.
+    /// - Returns: Whether the rewritten records are durable.
     package func writeAgain(
         in wal: GroupCommitWAL,
         on loop: EventLoop,
@@ -22,7 +22,7 @@ extension WALRaftStorage {
         stageState()
         var written = await Self.write(takeStaged(), in: wal, on: loop)
         var index = firstIndex
-        // Where entries were counts until all of them are durable where they go.
+        // The old positions stay in use until all entries are durable at their new ones.
         while written != nil, index <= lastIndex {
             guard wal.freeSpaceForMoves > 0 else { return false }
             let page = await readPage(from: index, in: wal, reader: reader)
@@ -37,7 +37,7 @@ extension WALRaftStorage {
         return true
     }
 
-    /// Bytes of its entries in the WAL.
+    /// The size of the group's entries in the WAL.
     package var neededBytes: Int {
         window.indices.reduce(0) { $0 + (window[$1].position?.length ?? 0) }
     }

@@ -3,21 +3,21 @@ import Platform
 package import Raft
 package import WriteAheadLog
 
-/// The log of one group, kept in the WAL that all groups of the node share.
+/// The log of one group, stored in the WAL that all groups of the node share.
 ///
-/// What is appended is visible at once and goes into the turn's WAL batch; it is durable when that
-/// batch is. Entries are kept in memory until the state machine holds them durably and the prefix
-/// is dropped; those that a restart did not keep are fetched from their places in the WAL, page by
-/// page, on a worker. Of an entry that an ``EntryStore`` has written, the WAL holds only a reference.
+/// Appended entries are visible at once and go into the turn's WAL batch, with which they become
+/// durable. They stay in memory until the state machine holds them durably and the prefix is
+/// dropped. Entries that recovery did not load are read from the WAL, page by page, on a worker.
+/// For an entry that an ``EntryStore`` has written, the WAL holds only a reference.
 package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
-    // Unchecked: filled while the node starts, then handed to the loop of its group for good.
+    // Unchecked: filled while the node starts, then confined to the loop of its group.
     struct Slot {
         var term: Term
         var kind: RaftEntry.Kind
         var residence: Residence
         /// The entry's payload in `memory`, its ``EntryReference`` in `store`, and empty in `wal`.
         var payload: RaftPayload
-        /// Where the WAL has it; `nil` until its batch is durable.
+        /// The entry's position in the WAL; `nil` until its batch is durable.
         var position: WALPosition?
 
         var isLoaded: Bool { residence == .memory }
@@ -40,49 +40,51 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     package let group: UInt64
-    /// Whose log it is, where it was read from a WAL.
+    /// The replica that owns the log, if the log was recovered from a WAL.
     var replica: ReplicaID?
     package internal(set) var hardState: HardState
     package internal(set) var base: SnapshotMetadata
     /// Set while this replica must neither vote nor campaign.
     package internal(set) var abstention: Abstention?
-    /// The replica was removed from this node; only its term, its vote and where its log ended are
-    /// still remembered.
+    /// Whether the replica was removed from this node, which leaves only its term, vote and log
+    /// end.
     package internal(set) var isRemoved = false
-    /// Where the log ended when the replica left this node, for one that came back and has not come
-    /// as far yet; for `RaftNode.init(…, earlierEnd:)`.
+    /// The end of the log when the replica left this node, until the returned replica reaches it.
+    ///
+    /// Passed to `RaftNode.init(…, earlierEnd:)`.
     package internal(set) var earlierEnd = LogPosition.zero
-    /// The first entry that counts as written without the WAL; so do all after it.
+    /// The first entry that counts as written although it skipped the WAL, as do all later ones.
     package private(set) var firstCached: LogIndex?
-    /// The state record says that entries may be cached: a start that finds this abstains.
+    /// Whether the state record says that entries may be cached; a replica that starts with it
+    /// abstains.
     package internal(set) var hasCacheMark = false
     var window: LogWindow<Slot>
-    /// Changes of membership in the log, by rising index.
+    /// The indexes of the membership changes in the log, in ascending order.
     var changes: [LogIndex] = []
-    /// What recovery could not make sure of; `nil` when nothing is missing.
+    /// The state that recovery could not verify; `nil` if nothing is missing.
     var doubt: Doubt?
-    /// Above every term of the records that damage may have taken; `nil` when there was none, or
-    /// nobody has them.
+    /// A term above all records lost to damage; `nil` without damage, or if no other voter has
+    /// them.
     var lost: Term?
-    /// The base that the last state record tells, or the snapshot; recovery guesses another where
-    /// entries are gone with their files.
+    /// The base in the last state or snapshot record; recovery infers a later one if files were
+    /// released.
     var recordedBase: SnapshotMetadata
     var staged = StagedRecords()
     /// The memory of the last state record, which the next one reuses if the WAL is done with it.
     private var stateBlock: ByteStorage?
-    /// The file of what the first entry replaces, until that is durable.
+    /// The file of the entry that the first entry replaces, until the replacement is durable.
     var replacedFile: UInt64?
-    /// A file that is needed until a state record from this base on is durable.
+    /// A file that is needed until a state record with at least this base is durable.
     private var held: (file: UInt64, until: LogIndex)?
-    /// The entries are on their way to a later file.
+    /// Whether the entries are being moved to a later file.
     private var isMoving = false
     /// The file that holds the group's latest state record.
     var stateFile: UInt64 = 0
-    /// Fetches `count` entries starting at a place the caller remembers; set by the replica.
+    /// Starts reading a range of entries from their WAL positions; set by the replica.
     var fetch: ((_ range: ClosedRange<LogIndex>, _ positions: [WALPosition]) -> Void)?
     private var isFetching = false
 
-    /// A group that has never written anything.
+    /// Creates the storage of a group that has never written anything.
     package init(group: UInt64, membership: Membership) {
         self.group = group
         hardState = HardState()
@@ -130,7 +132,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         window.contains(index) && window[index].isLoaded ? entry(at: index) : nil
     }
 
-    /// The entries that recovery found as references and that are not loaded yet, by rising index.
+    /// The entries that recovery found as references and has not loaded, sorted by index.
     package var storedEntries: [StoredEntry] { window.indices.compactMap(storedEntry(at:)) }
 
     /// Takes the payloads of all ``storedEntries``, in their order; before the replica starts.
@@ -178,7 +180,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         guard hasCacheMark else { return }
         // The next mark then records that the change is committed, before anything is cached.
         if entries.contains(where: { $0.kind == .configuration }) { hasCacheMark = false }
-        // An entry behind damage can end the doubt about the log, and must not hide a lost mark.
+        // An entry after damage can resolve the doubt about the log, and must not hide a lost mark.
         stageState()
     }
 
@@ -252,14 +254,15 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         stageState()
     }
 
-    /// Writes the entries again if the first is in a file below `file`, so that it can go.
+    /// Rewrites the entries if the first is in a file below `file`, so that file can be released.
     ///
-    /// All of them or none: where they were counts until they are durable where they go.
+    /// Either all entries are moved or none. The old positions stay in use until the new ones are
+    /// durable.
     ///
     /// - Parameters:
-    ///   - file: A sequence of the WAL.
-    ///   - room: Bytes that may be written; less what is.
-    /// - Returns: Whether something is to be written; not while they are fetched or on their way.
+    ///   - file: The sequence number of a WAL file.
+    ///   - freeSpace: The bytes that may be written; reduced by the bytes that are.
+    /// - Returns: Whether records were staged; false while the entries are being fetched or moved.
     func moveEntries(outOfFilesBelow file: UInt64, within freeSpace: inout Int) -> Bool {
         guard !isMoving, !window.isEmpty, let position = window[firstIndex].position,
             position.file < file
@@ -283,14 +286,14 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         return slot.isLoaded ? slot.payload.count : slot.position?.length ?? 0
     }
 
-    /// Writes down that the entry is committed, without waiting for what else is to be written.
+    /// Stages a state record with the new commit index, without waiting for another write.
     package func committed(_ index: LogIndex) {
         guard index > hardState.commit else { return }
         hardState.commit = index
         stageState()
     }
 
-    /// Writes the group's state again, so that the file of the last such record can go.
+    /// Stages a new state record, so that the file of the previous one can be released.
     package func stageState() { stage(isRemoved ? .groupRemoved : .hardState) }
 
     func stage(_ kind: WALRecord.Kind) {
@@ -303,7 +306,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
             earlierEnd: earlierEnd,
             hasCacheMark: hasCacheMark
         )
-        // The record names only what a crash leaves.
+        // The record describes only the entries that would survive a crash.
         if let firstCached {
             record.last = firstCached - 1
             record.lastTerm = firstCached == firstIndex ? window.baseTerm : window[record.last].term
@@ -325,8 +328,10 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
 
     var lastTerm: Term { window.isEmpty ? window.baseTerm : window[lastIndex].term }
 
-    /// The entries from `index` on are replaced by those written after them; the WAL needs no
-    /// record of it, because on recovery another entry at an index drops all from there on.
+    /// Drops the entries from `index` on, which later appends replace.
+    ///
+    /// The WAL needs no record of this, because during recovery a different entry at an index drops
+    /// all entries from that index on.
     package func truncateSuffix(from index: LogIndex) {
         if index == firstIndex, !window.isEmpty, let file = window[index].position?.file {
             replacedFile = min(file, replacedFile ?? .max)
@@ -340,16 +345,16 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     package func truncatePrefix(through index: LogIndex) {
         guard index > window.base else { return }
         let file = oldestFile
-        // Of cached entries only a state record shows that the state machine has to have them.
+        // For cached entries, only a state record shows that the state machine must have them.
         let dropsCached = firstCached.map { $0 <= index } ?? false
         if dropsCached { firstCached = index < lastIndex ? index + 1 : nil }
         guard dropPrefix(through: index) || dropsCached else { return }
-        // Nothing but a state record knows the membership at the new base.
+        // Only a state record stores the membership at the new base.
         hold(file)
         stageState()
     }
 
-    /// Moves the base; true if the membership there is another.
+    /// Moves the base, and returns true if it passed a membership change.
     @discardableResult
     func dropPrefix(through index: LogIndex) -> Bool {
         guard index > window.base else { return false }
@@ -364,13 +369,13 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         return count > 0
     }
 
-    /// Keeps a file until the state as it is now is durable.
+    /// Keeps a file until the current state is durable.
     func hold(_ file: UInt64) { held = (min(file, held?.file ?? .max), base.index) }
 
     /// Starts over after a snapshot that the state machine holds durably.
     ///
-    /// The record of it makes recovery start there too: nothing that was written before it is
-    /// looked at, so that an entry that conflicts with the snapshot cannot come back.
+    /// The snapshot's record makes recovery start there too and ignore all earlier records, so an
+    /// entry that conflicts with the snapshot cannot reappear.
     package func reset(to snapshot: SnapshotMetadata) {
         let file = oldestFile
         startOver(at: snapshot)
@@ -388,23 +393,23 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         firstCached = nil
     }
 
-    /// The replica leaves this node: log and membership go; term, vote and where the log ended stay,
-    /// should a replica of the group ever come back here.
+    /// Turns the storage into a tombstone, because the replica leaves this node.
     ///
-    /// The record must be kept, and written again when its file is to go, until the whole group is
-    /// deleted.
+    /// The log and membership are dropped. The term, vote and log end are kept in case a replica of
+    /// the group returns. The record must be kept, and rewritten when its file is reclaimed, until
+    /// the whole group is deleted.
     package func remove() {
         earlierEnd = max(earlierEnd, LogPosition(term: lastTerm, index: lastIndex))
         startOver(at: SnapshotMetadata(index: .zero, term: .zero, membership: Membership()))
         hardState.commit = .zero
         isRemoved = true
         hasCacheMark = false
-        // Nothing that waits to be written counts behind the record of this.
+        // The tombstone supersedes all staged records.
         staged = StagedRecords()
         stageState()
     }
 
-    /// A replica of a group that was here before comes back, with an empty log.
+    /// Turns a tombstone into the empty log of a replica that is added again.
     package func comeBack(as membership: Membership) {
         precondition(isRemoved, "group \(group) comes back and was not removed")
         isRemoved = false
@@ -412,7 +417,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         stageState()
     }
 
-    /// The core abstains no longer: what was missing was repaired from a leader.
+    /// Records that the core no longer abstains, because a leader has repaired the log.
     package func endAbstention() {
         guard abstention != nil else { return }
         CoverageMark.abstentionEnded.hit(group)
@@ -420,7 +425,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         stageState()
     }
 
-    /// The log has come as far as before.
+    /// Records that the log has reached its earlier end.
     package func forgetEarlierEnd() {
         guard earlierEnd > .zero else { return }
         earlierEnd = .zero
@@ -430,13 +435,13 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// Whether something waits to be written.
     package var hasPending: Bool { staged.hasPending }
 
-    /// What is staged goes along with whatever is staged next.
+    /// Defers the staged records until the next record is staged.
     ///
-    /// For a new log that would be begun in the same way again, should the process end before: it
-    /// is written together with the first thing the replica promises, a vote or an entry.
+    /// This suits a new log, which would be created identically after a crash. It is then written
+    /// together with the replica's first vote or entry.
     package func letPendingRest() { staged.letRest() }
 
-    /// What was staged since the last call, in order.
+    /// Removes and returns all staged records, in order.
     package func takeStaged() -> [WALRecord] {
         var records: [WALRecord] = []
         staged.wake()
@@ -444,10 +449,10 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         return records
     }
 
-    /// What was staged since the last call, in order; nothing if all of it may wait.
+    /// Moves the staged records into `records`, in order, unless all of them are deferred.
     func takePending(into records: inout [WALRecord]) -> Int { staged.takeAll(into: &records) }
 
-    /// A record of this group is durable.
+    /// Notes that a record of this group is durable at `position`.
     func recordIsDurable(_ record: WALRecord, at position: WALPosition) {
         switch record.kind {
         case .hardState, .snapshotMetadata, .groupRemoved:
@@ -465,15 +470,15 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         }
     }
 
-    /// Whether a record of its state is durable, so that the next start knows of the replica.
+    /// Whether a state record is durable, so that the next start knows of the replica.
     package var isRemembered: Bool { stateFile > 0 }
 
-    /// The file of the group's latest state record is below `file`.
+    /// Returns whether the group's latest state record is in a file below `file`.
     func isStateOlder(than file: UInt64) -> Bool { stateFile < file }
 
     /// The lowest WAL file that holds something the group still needs.
     package var oldestFile: UInt64 {
-        // Nothing of it was ever written, nor is it on its way.
+        // The group has written nothing, and no write is in progress.
         if staged.isResting { return .max }
         let needed = min(stateFile, held?.file ?? .max, replacedFile ?? .max)
         return min(needed, oldestEntryFile ?? .max)
@@ -482,7 +487,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// The WAL file of the first entry; `nil` if there is none, or it is not durable yet.
     var oldestEntryFile: UInt64? { window.isEmpty ? nil : window[firstIndex].position?.file }
 
-    // MARK: Fetching what recovery left in the WAL
+    // MARK: Fetching entries that recovery did not load
 
     private func startFetching(_ range: Range<LogIndex>) {
         guard !isFetching, let fetch else { return }
@@ -502,7 +507,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
 
     private static let fetchBytes = 4 << 20
 
-    /// What a worker needs to read the entries that ``fetch`` was called for.
+    /// Returns the page from which a worker reads the entries that ``fetch`` was called for.
     func entryPage(from first: LogIndex, at positions: [WALPosition]) -> EntryPage {
         EntryPage(
             first: first,
@@ -512,13 +517,13 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         )
     }
 
-    /// Whether the entry is wanted from there yet: one that was dropped while it was read, with its
-    /// file, is not.
+    /// Returns whether the entry is still needed from `position`; it may have been dropped during
+    /// the read.
     func awaits(_ index: LogIndex, from position: WALPosition) -> Bool {
         window.contains(index) && !window[index].isLoaded && window[index].position == position
     }
 
-    /// Takes in what was fetched; entries that were dropped meanwhile are passed over.
+    /// Stores fetched payloads, skipping entries that were dropped meanwhile.
     func fetched(_ range: ClosedRange<LogIndex>, _ payloads: [ByteSlice]) {
         isFetching = false
         var index = range.lowerBound

@@ -1,8 +1,8 @@
 package import Bytes
 
-/// Answers the one call that a node may make before it is a peer: the exchange of member lists.
+/// Serves the only call that a node may make before it is a peer: the exchange of member lists.
 ///
-/// The transport has checked the secret and the certificate's chain by then.
+/// The transport has already checked the secret and the certificate chain.
 package protocol MemberService: Sendable {
     /// The response; `nil` for a malformed request.
     ///

@@ -3,39 +3,40 @@ public import Raft
 
 /// Carries frames between the nodes of a cluster.
 ///
-/// One replica of a group a node: a peer is named by its node id, which is its `ReplicaID` in every
-/// group. Frames of one stream arrive in the order they were sent or not at all.
+/// A node has at most one replica per group, so a peer is identified by its node id, which is its
+/// `ReplicaID` in every group. Frames of one stream may be lost, but are never reordered.
 public protocol RaftTransport: AnyObject, Sendable {
-    /// Hands a frame over and returns at once; called on any event loop.
+    /// Queues a frame for sending and returns at once; called on any event loop.
     ///
-    /// What does not fit in the peer's bounded queue is dropped, and the peer reported unreachable
-    /// by ``RaftTransportDelegate/peerIsUnreachable(_:)``.
+    /// A frame that does not fit in the peer's bounded queue is dropped, and the peer is reported
+    /// with ``RaftTransportDelegate/peerIsUnreachable(_:)``.
     func send(_ frame: PeerFrame, to peer: ReplicaID)
 }
 
-/// Whom a transport tells what arrived; called on any event loop.
+/// Receives frames and failure reports from a transport, on any event loop.
 public protocol RaftTransportDelegate: AnyObject, Sendable {
-    /// A frame of a peer whose cluster and node id were checked.
+    /// Delivers a frame from a peer whose cluster and node id the transport has verified.
     func received(_ frame: PeerFrame, from peer: ReplicaID)
 
-    /// Nothing sent to the peer since the last frame it answered can be counted on.
+    /// Reports that frames sent to the peer since its last response may have been lost.
     func peerIsUnreachable(_ peer: ReplicaID)
 }
 
-/// What travels between two nodes as one piece.
+/// The unit of transmission between two nodes.
 public enum PeerFrame: Sendable, Equatable {
-    /// What one turn of a loop has to say to a peer, for all its groups.
+    /// The Raft messages of one event loop turn to a peer, for all groups of that loop.
     case messages([GroupMessage])
-    /// The node lives; stands for the heartbeats of every quiescent group between the two.
+    /// A node heartbeat, which replaces the heartbeats of all quiesced groups between two nodes.
     case beat(NodeBeat)
     case snapshotChunk(SnapshotChunk)
     case snapshotAnswer(SnapshotAnswer)
-    /// A node asks another something that is no matter of Raft.
+    /// An application request from one node to another, outside of Raft.
     case call(PeerCall)
     case answer(PeerAnswer)
 
-    /// The streams keep bulk from delaying liveness, and what one node asks another from delaying
-    /// Raft.
+    /// The independent streams of frames to a peer.
+    ///
+    /// They keep bulk data from delaying heartbeats, and calls from delaying Raft messages.
     public enum Stream: UInt8, Sendable, CaseIterable {
         case messages
         case liveness
@@ -53,9 +54,9 @@ public enum PeerFrame: Sendable, Equatable {
     }
 }
 
-/// A message and the group it belongs to.
+/// A Raft message and the id of its group.
 ///
-/// Group numbers are never used twice, so a message of a deleted group meets no later one.
+/// Group ids are never reused, so a message of a deleted group cannot reach a later group.
 public struct GroupMessage: Sendable, Equatable {
     public var group: UInt64
     public var message: Message
@@ -66,14 +67,16 @@ public struct GroupMessage: Sendable, Equatable {
     }
 }
 
-/// A sign of life of a whole node.
+/// The heartbeat of a whole node, also named ``NodeHeartbeat``.
 public struct NodeBeat: Sendable, Equatable {
-    /// One higher with each beat a node sends a peer.
+    /// The sequence number, which increases by one with each heartbeat to a peer.
     public var sequence: UInt64
-    /// The last beat received from the peer; 0 before the first.
+    /// The sequence number of the last heartbeat received from the peer; 0 before the first.
     public var answered: UInt64
-    /// When the sending process started, in nanoseconds of the wall clock: another value is another
-    /// life, and what was promised in the last one by silence no longer holds.
+    /// The start time of the sending process, in wall-clock nanoseconds.
+    ///
+    /// A new value means that the node has restarted, so it no longer leads the groups that had
+    /// quiesced.
     public var incarnation: UInt64
 
     public init(sequence: UInt64, answered: UInt64, incarnation: UInt64) {
@@ -83,14 +86,16 @@ public struct NodeBeat: Sendable, Equatable {
     }
 }
 
-/// A piece of a snapshot's content on its way to a follower.
+/// A chunk of a snapshot's content, sent to a follower.
 public struct SnapshotChunk: Sendable, Equatable {
     public var group: UInt64
-    /// Index and term of the last entry the snapshot covers, and which content: ``SnapshotSource``.
+    /// The index of the last entry that the snapshot covers.
+    ///
+    /// Together with `term` and `content`, it identifies the snapshot; see ``SnapshotSource``.
     public var index: LogIndex
     public var term: Term
     public var content: UInt64
-    /// The place of `bytes` in the content.
+    /// The offset of `bytes` in the content.
     public var offset: UInt64
     public var bytes: ByteSlice
     /// Whether the content ends with these bytes.
@@ -115,15 +120,17 @@ public struct SnapshotChunk: Sendable, Equatable {
     }
 }
 
-/// How far a follower has a snapshot; sent after each chunk, and to ask for more after a break.
+/// A follower's progress in receiving a snapshot, also named ``SnapshotResponse``.
+///
+/// It is sent after each chunk, and to resume an interrupted transfer.
 public struct SnapshotAnswer: Sendable, Equatable {
     public var group: UInt64
     public var index: LogIndex
     public var term: Term
     public var content: UInt64
-    /// Everything below is held; the sender goes on here.
+    /// The number of bytes that the follower has, which is where the sender continues.
     public var received: UInt64
-    /// The follower cannot take this snapshot; the sender gives up.
+    /// Whether the follower cannot accept this snapshot, in which case the sender gives up.
     public var isRefused: Bool
 
     public init(
@@ -143,13 +150,13 @@ public struct SnapshotAnswer: Sendable, Equatable {
     }
 }
 
-/// Something a node wants another to do or to tell.
+/// An application request from one node to another.
 public struct PeerCall: Sendable, Equatable {
-    /// Chosen by the caller, which uses it once; the answer carries it.
+    /// An id that the caller uses only once, and that the response carries.
     public var id: UInt64
-    /// What is asked; the numbers and the payloads are the application's.
+    /// The requested operation; the application defines the numbers and their payloads.
     public var operation: UInt8
-    /// All in memory; in one piece where it arrives.
+    /// The request's bytes, which must all be in memory; a received payload is contiguous.
     public var payload: ByteRope
 
     public init(id: UInt64, operation: UInt8, payload: ByteSlice) {
@@ -162,7 +169,7 @@ public struct PeerCall: Sendable, Equatable {
         self.payload = payload
     }
 
-    /// The payload in one piece: a copy only if it is in several.
+    /// The payload as one slice, which is a copy only if the payload has several parts.
     public var wholePayload: ByteSlice {
         guard let whole = payload.joined() else {
             preconditionFailure("a call with a payload in a file")
@@ -171,11 +178,11 @@ public struct PeerCall: Sendable, Equatable {
     }
 }
 
-/// What became of a call.
+/// The response to a call, also named ``PeerResponse``.
 public struct PeerAnswer: Sendable, Equatable {
-    /// Of the call.
+    /// The id of the call.
     public var id: UInt64
-    /// Nothing was done: the peer does not know the operation, or does not serve it yet or now.
+    /// Whether the peer did not execute the call: the operation is unknown or currently not served.
     public var isRefused: Bool
     public var payload: ByteSlice
 
