@@ -6,10 +6,10 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// What DeleteRecords does in a partition.
+/// The effect of a DeleteRecords request on a partition.
 package enum RecordDeletion: Sendable {
     case refused(ErrorCode)
-    /// No record that clients see is below the offset.
+    /// No visible record is below the offset.
     case nothing(lowWatermark: Int64)
     case due(Range<Int64>)
 
@@ -57,7 +57,7 @@ extension PartitionShard {
 }
 
 extension Partition {
-    /// Moves the log's start, through the log of Raft, so that every replica does.
+    /// Advances the log start through the Raft log, so that every replica applies the change.
     func deleteRecords(
         before offset: Int64,
         act: Int64 = 0
@@ -70,7 +70,8 @@ extension Partition {
         }
         CoverageMark.recordsDeleted.hit()
         let (first, end) = (Offset(offsets.lowerBound), Offset(offsets.upperBound))
-        // An outright deletion would take what earlier acts keep, and their undo would not know.
+        // A permanent deletion would remove records that earlier acts keep, and their undo would
+        // not detect it.
         let act = act == 0 ? log.hidden.entries.last?.act ?? 0 : act
         let command: PartitionCommand =
             act == 0

@@ -5,10 +5,11 @@ import NodeCore
 import Platform
 import RaftRuntime
 
-/// Leadership moves only to a replica with fewer damaged offsets, so it comes to rest even when all
+/// Leadership moves only to a replica with fewer damaged offsets, so it settles even when all
 /// replicas are damaged.
 extension PartitionShard {
-    /// How many offsets another node's replica knows to be damaged; `nil` if it does not say.
+    /// The number of damaged offsets that another node's replica knows of; `nil` without a
+    /// response.
     package func damagedOffsets(of partition: Partition, on node: Int32) async -> Int64? {
         let request = PartitionReference(partition.id, groupID: partition.groupID).encoded()
         guard environment.logFormat() != .initial, let calls = environment.calls(),

@@ -7,13 +7,15 @@ package struct ReplicaStatistics: Sendable, Equatable {
     package var leaderEpoch: Int32?
     package var startOffset: Int64
     package var endOffset: Int64
-    /// Batches on the node's disk, in segments or still in the WAL, but for hidden segments.
+    /// The bytes of batches on the node's disk, in segments or still in the WAL, excluding hidden
+    /// segments.
     package var localBytes: Int64
-    /// Batches in the object store, but for hidden extents.
+    /// The bytes of batches in the object store, excluding hidden extents.
     package var remoteBytes: Int64
-    /// An estimate of the batches that wait for their upload.
+    /// An estimate of the bytes that wait for their upload.
     package var pendingBytes: Int64 = 0
-    /// Since the replica started; only a leader counts produces, and followers may serve fetches.
+    /// The traffic since the replica started; only a leader counts produces, and followers may
+    /// serve fetches.
     package var traffic: Traffic
     /// Whether each offset is known to hold a record; markers, compaction and gaps leave some without.
     package var isDense = false
@@ -38,7 +40,7 @@ package struct ReplicaStatistics: Sendable, Equatable {
 }
 
 extension ReplicaStatistics {
-    /// On the partition's loop.
+    /// Call it on the partition's loop.
     package init(_ partition: Partition) {
         leaderEpoch = partition.hasFailed ? nil : partition.leaderEpoch
         startOffset = partition.log.visibleStartOffset.rawValue

@@ -4,11 +4,11 @@ import NodeCore
 import Platform
 import Raft
 
-/// When a log is replaced by a snapshot of its state.
+/// Decides when a log is replaced by a snapshot of its state.
 package struct SnapshotPolicy: Sendable {
-    /// Records between two snapshots, at least.
+    /// The minimum number of records between two snapshots.
     let leastRecords: Int64
-    /// Older records that stay when the log is truncated, for tools that follow it.
+    /// The number of older records that a truncation keeps, for tools that follow the log.
     var keptRecords: Int64 = 0
 
     package init(leastRecords: Int64, keptRecords: Int64 = 0) {
@@ -19,20 +19,21 @@ package struct SnapshotPolicy: Sendable {
 
 /// The log of a ``ReplicatedState``: follows its partition, appends to it, and truncates it.
 ///
-/// A snapshot is records in the log itself. Once they are committed, the log's start moves to them:
+/// A snapshot consists of records in the log itself. Once they are committed, the log start moves
+/// to them:
 ///
-/// | a leader ends | then |
+/// | the leadership ends | result |
 /// |---|---|
-/// | before the snapshot is committed | it is lost, or says nothing new |
-/// | before the log's start has moved | the next snapshot moves it |
+/// | before the snapshot is committed | the snapshot is lost, or repeats the existing state |
+/// | before the log start has moved | the next snapshot moves it |
 package final class ReplicatedLog: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
 
-    /// Records that a snapshot must save for each that it writes.
+    /// A snapshot is due only if the log has this many records per record of the snapshot.
     private static let snapshotGain: Int64 = 4
 
     private enum Snapshotting {
-        /// Whether one is due is checked again when the log ends there.
+        /// The next check for a due snapshot comes when the log end reaches `until`.
         case idle(until: Int64)
         case running
     }
@@ -52,12 +53,12 @@ package final class ReplicatedLog: @unchecked Sendable {
     /// The offset after the last applied record.
     package var end: Int64 { partition?.log.logEndOffset.rawValue ?? 0 }
 
-    /// Where the oldest open transaction begins; ``end`` without one.
+    /// The first offset of the oldest open transaction; ``end`` if there is none.
     package var stableEnd: Int64 { partition?.log.lastStableOffset.rawValue ?? 0 }
 
     // MARK: Following
 
-    /// The partition is open, and `loader` has replayed its segments.
+    /// Connects the state to its open partition, after `loader` has replayed the segments.
     func attach(_ partition: Partition, to state: any ReplicatedState, loader: any StateLoader) {
         self.partition = partition
         self.state = state
@@ -123,12 +124,12 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     // MARK: Snapshots
 
-    /// On the leader, runs `write` in a task if the log has grown long, and then truncates it.
+    /// On the leader, runs `write` in a task if the log has grown long, and then truncates the log.
     ///
     /// - Parameters:
-    ///   - stateRecords: The size of a snapshot; seldom evaluated.
-    ///   - write: Commits a snapshot, and returns the offset from which the log says everything;
-    ///     `nil` if it failed.
+    ///   - stateRecords: The number of records in a snapshot; seldom evaluated.
+    ///   - write: Commits a snapshot, and returns the offset from which the log holds the whole
+    ///     state; `nil` if it failed.
     package func snapshotIfDue(
         stateRecords: @autoclosure () -> Int,
         write: @escaping @Sendable () async -> Int64?
@@ -150,7 +151,8 @@ package final class ReplicatedLog: @unchecked Sendable {
                 if start > self.policy.keptRecords {
                     _ = await partition.deleteRecords(before: start - self.policy.keptRecords)
                 }
-                // An open transaction keeps the log long, and so the next snapshot due at once.
+                // An open transaction keeps the log long, which would make the next snapshot due at
+                // once.
                 if self.end - start >= length { interval = length }
             }
             self.snapshotting = .idle(until: self.end + interval)
@@ -171,7 +173,7 @@ package final class PendingAppend: @unchecked Sendable {
         waiter.take()?.resume()
     }
 
-    /// For one caller only.
+    /// Waits for the result; only one caller may wait.
     package func wait() async -> AppendResult {
         while true {
             if let result { return result }

@@ -8,7 +8,7 @@ import Raft
 package protocol ReplicatedState: AnyObject, Sendable {
     var replicatedLog: ReplicatedLog { get }
 
-    /// Begins to build the state anew, at a start or from a Raft snapshot.
+    /// Creates a loader that rebuilds the state, at startup or from a Raft snapshot.
     func makeLoader() -> any StateLoader
 
     /// A batch was committed and appended to the log; an error takes the replica offline.
@@ -25,9 +25,9 @@ extension ReplicatedState {
     package func membershipChanged(to membership: Membership) {}
 }
 
-/// Builds a new state from a whole log, beside the state in use.
+/// Builds a new state from a whole log, separately from the state in use.
 ///
-/// A loader whose log turns out to be damaged is dropped, and nothing has changed.
+/// If the log turns out to be damaged, the loader is dropped and nothing has changed.
 package protocol StateLoader: Sendable {
     /// Called on a worker thread, at most once.
     func load(_ log: SegmentReplay) throws

@@ -4,7 +4,7 @@ import LogStorage
 // These switches have no default, so that new state cannot come without its row in the inventory.
 
 extension PartitionCommand {
-    /// `nil` for a feature's, whose ``PartitionState`` names it.
+    /// `nil` for a feature's command, whose ``PartitionState`` names the kind.
     var kind: StateKind? {
         switch self {
         case .deleteRecords, .hiding, .compact, .uploaded, .endTiering, .restore, .restored:

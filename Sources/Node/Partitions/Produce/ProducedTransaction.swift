@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// The transaction of one produce request, and what its version makes of it.
+/// The transaction of one produce request, and the behaviour that the request's version implies.
 package struct ProducedTransaction {
     /// The first version of Produce that knows TRANSACTION_ABORTABLE.
     private static let abortableVersion: Int16 = 11
@@ -16,7 +16,7 @@ package struct ProducedTransaction {
         self.version = version
     }
 
-    /// Refuses a batch of another producer than the request's first transactional batch.
+    /// Refuses a batch whose producer differs from that of the request's first transactional batch.
     package mutating func refusal(of batch: RecordBatch) -> AppendResult? {
         let first = producer ?? batch.producer
         producer = first

@@ -5,9 +5,10 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// What this node knows of the schema registry; called on loops and on codec workers.
+/// This node's view of the schema registry; called on loops and on codec workers.
 package protocol SchemaValidating: AnyObject, Sendable {
-    /// The records that name no schema of their subject; `records` are well-formed and uncompressed.
+    /// Finds records that reference no schema of their subject; `records` must be well-formed and
+    /// uncompressed.
     func violation(
         of validation: SchemaValidation,
         in records: UnsafeRawBufferPointer,
@@ -15,17 +16,19 @@ package protocol SchemaValidating: AnyObject, Sendable {
         topic: String
     ) -> InvalidBatch?
 
-    /// True once it knows every schema that was registered before the call, as `validation` needs it.
+    /// Returns true once this node has every schema that `validation` needs and that was registered
+    /// before the call.
     func catchUp(for validation: SchemaValidation?) async -> Bool
 }
 
 /// The check of a topic whose records must name registered schemas.
 struct SchemaCheck: Sendable {
-    /// What a schema that this node does not know says about a waiting batch.
+    /// Whether this node's registry is current enough to reject a waiting batch for an unknown
+    /// schema.
     enum Freshness {
-        /// It may have been registered just now.
+        /// The schema may have been registered very recently.
         case unconfirmed
-        /// The node has caught up since the batch came.
+        /// The node has caught up with the registry since the batch arrived.
         case confirmed
         case registryUnavailable
     }
@@ -45,7 +48,7 @@ struct SchemaCheck: Sendable {
 extension PartitionShard {
     /// Appends the registry's own batch if the log ends at `end`, uncommitted records included.
     ///
-    /// - Returns: `nil` if it ends elsewhere.
+    /// - Returns: `nil` if the log ends elsewhere.
     package func appendSchemas(
         _ batch: RecordBatch,
         to partition: Partition,

@@ -4,15 +4,16 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// Holds the batches that would open a transaction in a partition until its coordinator confirms it.
+/// Holds the batches that would open a transaction in a partition until its coordinator confirms
+/// it.
 ///
-/// A transaction that the coordinator does not know never gets a marker, and would stop the
-/// partition's last stable offset for good. So a batch opens one only if the coordinator had the
+/// A transaction that the coordinator does not know never gets a marker, and would block the
+/// partition's last stable offset forever. So a batch opens one only if the coordinator had the
 /// partition in an ongoing transaction at some time after the producer's stamp was read, and the
 /// stamp is still the same when the batch is proposed: the marker is then yet to come.
 ///
 /// A producer's later batches queue behind the one that is being verified. Their requests count
-/// against the memory budget until they are answered. Confined to the loop of its shard.
+/// against the memory budget until they get their responses. Confined to the loop of its shard.
 final class VerificationQueue: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
@@ -22,7 +23,7 @@ final class VerificationQueue: @unchecked Sendable {
         fileprivate let key: Key
         fileprivate let partition: Partition
         fileprivate var entries: [(entry: BatchIntake.Entry, claim: Claim)] = []
-        /// Read before the coordinator was asked.
+        /// The producer's stamp, read before the coordinator was asked.
         fileprivate var stamp: ProducerTable.TransactionStamp?
         /// How often the coordinator was asked about the first batch.
         fileprivate var attempts = 0
@@ -59,10 +60,9 @@ final class VerificationQueue: @unchecked Sendable {
         self.shard = shard
     }
 
-    /// Whether the batch has to wait; the shard then gets it later, unless it is refused.
+    /// Returns whether the batch has to wait; the shard then gets it later, unless it is refused.
     ///
-    /// A backlog that it starts is added to `unverified`, which the caller passes to
-    /// ``verify(_:sharing:)``.
+    /// A new backlog is added to `unverified`, which the caller passes to ``verify(_:sharing:)``.
     func holds(
         _ entry: BatchIntake.Entry,
         of transaction: TransactionContext,
@@ -87,7 +87,8 @@ final class VerificationQueue: @unchecked Sendable {
 
     /// Asks the coordinator about the first batch of each backlog.
     ///
-    /// Every shard of a request with a `shared` verification calls this once, if only with nothing.
+    /// Every shard of a request with a `shared` verification calls this once, even with no
+    /// backlogs.
     func verify(_ unverified: [Backlog], sharing shared: SharedVerification? = nil) {
         let claim = unverified.first?.entries[0].claim
         let together = unverified.filter { $0.entries[0].claim == claim }
@@ -140,12 +141,12 @@ final class VerificationQueue: @unchecked Sendable {
                 }
             }
             self.verify(unverified)
-            // Last, since a response may start the connection's next request.
+            // Release last, since a response may start the connection's next request.
             for entry in finished { entry.wait.release() }
         }
     }
 
-    /// `nil` if the coordinator is to be asked again.
+    /// The result of a verification; `nil` if the coordinator must be asked again.
     private static func outcome(of backlog: Backlog, _ error: ErrorCode) -> ErrorCode? {
         guard backlog.partition.leaderEpoch != nil else { return .notLeaderOrFollower }
         guard error == .none, backlog.stamp != backlog.currentStamp else { return error }
@@ -191,7 +192,7 @@ extension BatchIntake.Entry {
 package final class SharedVerification: Sendable {
     struct Part: Sendable {
         let request: VerificationRequest
-        /// Gets one code per partition, on any loop.
+        /// Called with one error code per partition, on any loop.
         let done: @Sendable ([ErrorCode]) -> Void
     }
 
@@ -199,7 +200,7 @@ package final class SharedVerification: Sendable {
 
     package init(shards: Int) { state = Mutex((shards, [])) }
 
-    /// All parts for the last shard that joins, and none for the others.
+    /// Adds a shard's part; returns all parts to the last shard that joins, and none to the others.
     fileprivate func join(_ part: Part?) -> [Part] {
         state.withLock { state in
             if let part { state.parts.append(part) }

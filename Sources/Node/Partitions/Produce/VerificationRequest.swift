@@ -5,7 +5,8 @@ import NodeCore
 package struct TransactionContext: Sendable, Equatable {
     /// The transactional id.
     package let id: String
-    /// Whether the request adds its partitions to the transaction (KIP-890), or the client has.
+    /// Whether the request itself adds its partitions to the transaction (KIP-890); otherwise the
+    /// client has added them.
     package let addsPartition: Bool
 
     package init(id: String, addsPartition: Bool) {

@@ -1,7 +1,7 @@
 import Raft
 import RaftRuntime
 
-/// The voters in sync of the groups that are led on one loop, as ``LeaderDuties`` sees them.
+/// The in-sync voters of the groups that one loop leads, as ``LeaderDuties`` computes them.
 ///
 /// Confined to the loop.
 package final class InSyncTable: @unchecked Sendable {
@@ -14,7 +14,7 @@ package final class InSyncTable: @unchecked Sendable {
 
     package func remove(_ group: UInt64) { groups[group] = nil }
 
-    /// `nil` before they were looked at in this term.
+    /// The group's in-sync voters; `nil` until they have been computed in this term.
     package func voters(of group: UInt64, in term: Term) -> [ReplicaID]? {
         guard let known = groups[group], known.term == term else { return nil }
         return known.voters
@@ -22,16 +22,17 @@ package final class InSyncTable: @unchecked Sendable {
 }
 
 extension PartitionReplica {
-    /// How many voters have to have a batch for `wanted` replicas to have it: 0 where the majority
-    /// that commits it is enough, and never more than there are.
+    /// How many voters must have a batch for `min.insync.replicas` of `wanted`.
+    ///
+    /// It is 0 if the committing majority is enough, and never more than the number of voters.
     func votersBeyondMajority(_ wanted: Int) -> Int {
         let voters = info.membership.voters.count
         let count = min(wanted, voters)
         return count > voters / 2 + 1 ? count : 0
     }
 
-    /// The last index that so many voters have on their disks; while members change, so many of the
-    /// old and of the new ones.
+    /// The last index that is durable on `count` voters; in a joint configuration, on that many of
+    /// both the old and the new voters.
     func index(heldBy count: Int) -> LogIndex {
         let status = status
         let held = { (voters: [ReplicaID]) in
@@ -44,7 +45,7 @@ extension PartitionReplica {
         return min(held(membership.voters), held(membership.outgoingVoters))
     }
 
-    /// How many voters are there and keep up, this one among them.
+    /// The number of voters that are connected and in sync, including this one.
     func votersInSync(_ table: InSyncTable) -> Int {
         let info = info
         let known = table.voters(of: group, in: info.term)

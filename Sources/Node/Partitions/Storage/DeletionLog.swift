@@ -3,15 +3,15 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// Logs the records that leave the partitions which one loop leads.
+/// Logs the deletion of records from the partitions that one loop leads.
 ///
 /// Retention also deletes between its checks, after a flush or through a command, so each check
-/// reports all since the last.
+/// reports all deletions since the previous one.
 final class DeletionLog: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private let requests: EventLog
     private let retention: EventLog
-    /// By Raft group, the log's start as of the last line or check.
+    /// The log start per Raft group, as of the last log line or check.
     private var starts: [UInt64: (epoch: Int32, offset: Int64)] = [:]
 
     init(_ log: Logger, clock: any Clock) {

@@ -1,6 +1,6 @@
 import Platform
 
-/// What a node counts of the batches that bypass its WAL.
+/// The metrics of batches that bypass the WAL.
 package struct DirectWriteMetrics: Sendable {
     let writes: Counter
     let bytes: Counter

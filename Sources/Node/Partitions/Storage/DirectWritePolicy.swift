@@ -3,18 +3,22 @@ import Platform
 import RaftRuntime
 import WriteAheadLog
 
-/// Decides, for one loop, from how many waiting bytes a partition is worth a sync of its own.
+/// Decides, for one loop, when a partition has enough waiting bytes for a direct write with its own
+/// sync.
 ///
-/// The threshold is the bytes whose second write takes as long as one appending sync, which costs
-/// about twice the WAL's overwriting one. While few partitions write directly, a large batch is
-/// worth it too, unless the disk has bandwidth to spare: the WAL answers after one sync, not two.
+/// The threshold is the number of bytes whose second write takes as long as one appending sync,
+/// which costs about twice the WAL's overwriting sync. While few partitions write directly, a
+/// single large batch also qualifies, unless the disk has spare bandwidth: the WAL acknowledges
+/// after one sync, not two.
 struct DirectWritePolicy {
     /// The period in which the partitions that write directly are counted.
     private static let window = Int64.seconds(1)
 
-    /// The disk is busy once the offers of such a period would take an eighth of it to write.
+    /// The disk counts as busy once writing the entries offered in one period would take an eighth
+    /// of the period.
     private static let loadPeriod = Int64.milliseconds(100)
-    /// It then counts as busy for this long: the first direct write also carries what the WAL took.
+    /// How long the disk then counts as busy; the first direct write also carries the batches that
+    /// went to the WAL.
     private static let busyTime = Int64.seconds(5)
 
     let limits: DirectWriteLimits
@@ -54,7 +58,7 @@ struct DirectWritePolicy {
         return min(max(breakEven, limits.threshold.lowerBound), limits.threshold.upperBound)
     }
 
-    /// Counts a partition that begins a direct write, and began its last one at `previous`.
+    /// Counts a partition that begins a direct write; `previous` is when its last one began.
     mutating func countWrite(now: Int64, previous: Int64?) {
         let window = now / Self.window
         if window != currentWindow {

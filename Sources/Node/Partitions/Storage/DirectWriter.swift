@@ -9,25 +9,26 @@ import WriteAheadLog
 
 /// Writes the large batches of one loop's partitions straight to their segments, before the commit.
 ///
-/// After the segment's sync the WAL gets a reference in place of each batch, so the bytes are written
-/// once. Whenever a direct write is declined, fails or waits too long, the batches go through the WAL.
+/// After the segment's sync the WAL gets a reference in place of each batch, so the bytes are
+/// written once. Whenever a direct write is declined, fails or waits too long, the batches go
+/// through the WAL.
 ///
-/// | state of a partition | its replica's records | ends |
+/// | state of a partition | its replica's records | the state ends |
 /// |---|---|---|
 /// | idle | go to the WAL | when enough bytes wait (``DirectWritePolicy``) |
-/// | queued | wait, and accumulate | when the worker has a free place and no exclusive flush of it is due |
+/// | queued | wait, and accumulate | when a writer thread is free and the partition has no exclusive flush due |
 /// | writing | wait | with the segment's sync |
 final class DirectWriter: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
-    /// How long nothing is written directly after a write found too little free space.
+    /// How long direct writes pause after a write found too little free space.
     private static let lowSpacePause = Int64.seconds(1)
     /// The longest wait in the queue while the worker makes progress.
     ///
     /// It is long because on a saturated disk, writing the bytes twice would only add to the wait.
     private static let queueTimeout = Int64.seconds(2)
     private static let queueCheckInterval = Int64.milliseconds(50)
-    /// Bytes beyond the checkpoint keep retention, compaction and repair from their segment, so they
+    /// Bytes beyond the checkpoint block retention, compaction and repair of their segment, so they
     /// are flushed after this time.
     static let holdTimeout = Int64.seconds(5)
 
@@ -69,7 +70,7 @@ final class DirectWriter: @unchecked Sendable {
         guard !partition.isInternal else { return }
         let store = PartitionEntryStore(partition, writer: self, limits: policy.limits)
         stores[partition.groupID] = store
-        // Without syncs, a reference could outlast the record that replaces it.
+        // Without syncs, a reference could survive a crash that loses the record that replaces it.
         if environment.wal.syncs { partition.replica.writer.entryStore = store }
         noteHold(of: store)
     }
@@ -88,7 +89,8 @@ final class DirectWriter: @unchecked Sendable {
 
     // MARK: The queue
 
-    /// Queues a partition whose replica has these entries to write, if that is worth it.
+    /// Queues a partition for a direct write of the offered entries; false if they should go to the
+    /// WAL.
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
         guard store.state != .writing else { return false }
         let (now, costs) = (now, environment.wal.diskCosts)
@@ -96,7 +98,7 @@ final class DirectWriter: @unchecked Sendable {
         guard policy.takes(offer, costs: costs, now: now),
             isAvailable(at: now), environment.logFormat() >= .level2
         else { return false }
-        // After a change of term the replica may ask again before its place in the queue is reached.
+        // After a term change the replica may offer entries again while it is still queued.
         if store.state == .idle {
             store.state = .queued(since: now)
             queue.append(store)
@@ -111,14 +113,14 @@ final class DirectWriter: @unchecked Sendable {
             && !scheduler.isStalled(at: now)
     }
 
-    /// The partition has no flush queued or running any more.
+    /// Called when the partition has no flush queued or running any more.
     func flushEnded(of partition: Partition) {
         guard let store = stores[partition.groupID] else { return }
         if store.heldSince != nil { store.heldSince = now }
         if case .queued = store.state { planWrites() }
     }
 
-    /// After this turn: the replica that asks is in the middle of its own.
+    /// Begins writes after this turn, because the calling replica is in the middle of its own work.
     private func planWrites() {
         guard !areWritesPlanned else { return }
         areWritesPlanned = true
@@ -188,7 +190,7 @@ final class DirectWriter: @unchecked Sendable {
         (store.state, store.lastWrite) = (.writing, now)
         scheduler.write(write) { [self] result in
             finish(store, entries, result)
-            // Before the next write, so that a flush that waited goes first.
+            // This precedes the next write, so that a waiting flush goes first.
             flusher.directWriteEnded(of: store.partition)
             beginWrites()
         }

@@ -1,10 +1,10 @@
 import Raft
 import RaftRuntime
 
-/// Hands the leaderships of one loop to other nodes while this node's disk has no room.
+/// Transfers the leaderships of one loop to other nodes while this node's disk is full.
 ///
-/// The other nodes may be no better off: a group is tried again later each time, so that it does
-/// not travel in circles. Once there is room, nothing is remembered.
+/// The other nodes may be full too, so the attempts for each group back off, and leadership does
+/// not move in circles. The back-off is reset once there is free space.
 struct DiskFullStepDown {
     private struct Attempts {
         var nextSweep: Int
@@ -15,12 +15,12 @@ struct DiskFullStepDown {
 
     private var attempts: [UInt64: Attempts] = [:]
 
-    /// There is room.
+    /// Resets the back-off, because the disk has free space.
     mutating func end() {
         if !attempts.isEmpty { attempts = [:] }
     }
 
-    /// Whether it is time to try to hand a group over; counts that as an attempt.
+    /// Whether it is time to try to transfer a group; a true result counts as an attempt.
     mutating func isDue(_ group: UInt64, at sweep: Int) -> Bool {
         guard var known = attempts[group] else {
             attempts[group] = Attempts(nextSweep: sweep + Self.firstPause, pause: Self.firstPause)
@@ -33,7 +33,7 @@ struct DiskFullStepDown {
         return true
     }
 
-    /// Who can lead at once: of the voters that keep up, the one that has most.
+    /// The best successor: the connected, caught-up voter with the highest match index.
     static func heir(of status: RaftStatus, linked peers: PeerView) -> ReplicaID? {
         status.followersThatKeepUp.filter { peers.isLinked($0.id) }
             .max { ($0.match, $1.id) < ($1.match, $0.id) }?.id

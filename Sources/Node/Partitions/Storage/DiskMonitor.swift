@@ -11,7 +11,9 @@ import WriteAheadLog
 /// | the WAL is at its limit and releases no file for ten seconds | it counts as stuck |
 /// | a disk is full, or the WAL is stuck | leaderships move to other nodes |
 package final class DiskMonitor {
-    /// A partition that cannot be started or read keeps its files for good.
+    /// How long the WAL may release no file before it counts as stuck.
+    ///
+    /// A partition that cannot be started or read holds its WAL files forever.
     package static let stuckTimeout = Int64.seconds(10)
     /// Checks come every 100 ms while the disk is full.
     private static let checksBeforeRefusing = 10
@@ -20,7 +22,7 @@ package final class DiskMonitor {
     private let flusher: SegmentFlusher
     private let diskFull: LastingCondition
     private var checks = 0
-    /// Checks in a row that found the WAL's disk full.
+    /// The number of consecutive checks that found the WAL's disk full.
     private var fullChecks = 0
     private var oldestFile: UInt64 = 0
     /// When the WAL last had space, or was seen to release a file.

@@ -1,8 +1,9 @@
 import Platform
 
-/// Runs a periodic check ahead of its interval, once stored state has been taken over.
+/// Runs a periodic check early, once stored state has been loaded.
 ///
-/// A node that restarts, or loses a leadership, more often than the interval would never run it.
+/// Otherwise a node that restarts, or loses a leadership, more often than the interval would never
+/// run it.
 package final class FirstCheck: @unchecked Sendable {
     // Unchecked: confined to its loop.
     private static let longestDelay = Int64.seconds(30)
@@ -11,7 +12,7 @@ package final class FirstCheck: @unchecked Sendable {
 
     package init() {}
 
-    /// Calls that come before the check has run share it.
+    /// Schedules the check; calls that come before it has run share it.
     package func schedule(
         on loop: EventLoop,
         interval: Int64,

@@ -5,7 +5,7 @@ import NodeCore
 import Raft
 import RaftRuntime
 
-/// Offers a partition's segments to its replica as the place for large entries.
+/// Lets a partition's replica store large entries directly in the segments.
 ///
 /// It translates between Raft entries and batches; ``DirectWriter`` decides when they are written.
 final class PartitionEntryStore: EntryStore, @unchecked Sendable {
@@ -28,7 +28,8 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     var state = State.idle
     /// When its last direct write began.
     var lastWrite: Int64?
-    /// Since when it has had bytes beyond the checkpoint without a flush; `nil` if it has none.
+    /// The time since which the partition has had bytes beyond the checkpoint without a flush;
+    /// `nil` if it has none.
     var heldSince: Int64?
     private unowned let writer: DirectWriter
 

@@ -1,6 +1,6 @@
 import Platform
 
-/// Partitions that wait for their turn; each is in it at most once.
+/// A queue of partitions, which holds each at most once.
 package struct PartitionQueue {
     private var queue = Queue<Partition>()
     private var members: Set<ObjectIdentifier> = []

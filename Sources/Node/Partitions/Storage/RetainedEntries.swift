@@ -2,15 +2,17 @@ import LogStorage
 import Raft
 import RaftRuntime
 
-/// Truncates the Raft logs of one loop's partitions behind their flushes.
+/// Truncates the Raft logs of one loop's partitions after their flushes.
 ///
-/// The last few flushes' entries are retained while a follower lacks them: sending those costs less
-/// than a snapshot. A follower that is catching up may have more retained. Otherwise the entries after
-/// its snapshot would be gone by the time it has installed that, again and again.
+/// The last few flushes' entries are retained while a follower lacks them, because sending them
+/// costs less than a snapshot. More may be retained for a follower that is catching up. Otherwise
+/// the entries after its snapshot would be gone once it has installed it, and it would need
+/// snapshots forever.
 struct RetainedEntries {
     /// Bytes of one partition's entries that are retained for a follower that is not catching up.
     private static let partitionLimit = 16 << 20
-    /// All entries may take so many times the limit, while followers that are catching up need them.
+    /// While followers are catching up, all retained entries together may take this multiple of the
+    /// limit.
     private static let catchUpFactor = 4
 
     private struct Flush {
@@ -21,24 +23,26 @@ struct RetainedEntries {
     private struct Retained {
         var flushes: [Flush] = []
         var bytes = 0
-        /// ``PartitionLog/flushedBytes`` at the last of them.
+        /// ``PartitionLog/flushedBytes`` as of the last of these flushes.
         var flushedBytes = 0
     }
 
     private let limit: Int
     private var partitions: [UInt64: Retained] = [:]
-    /// Those that were left with more than the limits, for a follower that was catching up.
+    /// The partitions that retain more than the limits, for a follower that was catching up.
     private var catchingUp: [UInt64: Partition] = [:]
     private var bytes = 0
 
     init(limit: Int) { self.limit = limit }
 
-    /// Drops the entries that are in segments; all of them if the WAL wants its files back.
+    /// Drops flushed entries that no follower needs, or all flushed entries if the WAL needs to
+    /// release files.
     mutating func truncate(_ partition: Partition, releasingAll: Bool) {
         recordFlush(of: partition)
         let ceiling = Self.catchUpFactor * limit
         if bytes > ceiling {
-            // Their followers may have caught up, and their next flushes be far off.
+            // These partitions' followers may have caught up, and their next flushes may be far
+            // off.
             for (_, other) in catchingUp.sorted(by: { $0.key < $1.key }) {
                 drop(from: other, through: other.replica.lowestMatch, ceiling: .max)
             }
@@ -71,7 +75,8 @@ struct RetainedEntries {
             if oldest.index > unneeded.rawValue {
                 guard retained.bytes > Self.partitionLimit || bytes > limit else { break }
                 if !isGivenUp, oldest.index > partition.replica.catchUpStart?.rawValue ?? .max {
-                    // Without the oldest entries that it needs, the others do not help it.
+                    // Once the oldest entries that the follower needs are dropped, the later ones
+                    // are useless to it.
                     isGivenUp = bytes > ceiling
                     guard isGivenUp else {
                         catchingUp[partition.groupID] = partition

@@ -2,7 +2,7 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// The periodic check that drops what is deleted, too much or too old from one loop's partitions.
+/// The periodic check that drops deleted, excess or expired records from one loop's partitions.
 struct RetentionCheck {
     let environment: ShardEnvironment
 
@@ -24,7 +24,7 @@ struct RetentionCheck {
             for observer in observers {
                 observer.retentionDue(for: partition, now: now, expires: expires)
             }
-            // A full disk may commit no command until retention has freed space.
+            // A full disk may be unable to commit a command until retention has freed space.
             if isDiskFull, case let log = partition.log, log.remote.isTiered {
                 log.deleteRecords(before: log.tieredStart(now: now, expires: expires))
             }
@@ -35,7 +35,7 @@ struct RetentionCheck {
         }
     }
 
-    /// Only what concerns the local copies of tiered logs, which is due more often.
+    /// Applies only the local retention of tiered logs, which is due more often.
     func runLocal(on partitions: [Partition], flusher: SegmentFlusher) {
         let now = clock.now
         for partition in partitions { apply(to: partition, now: now, expires: false, flusher) }

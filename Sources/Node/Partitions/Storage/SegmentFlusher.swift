@@ -8,28 +8,29 @@ import WriteAheadLog
 
 /// Moves committed batches of one loop's partitions from memory into segments, in rounds.
 ///
-/// A partition is flushed when it holds enough to make a large write, when memory is short, or when
-/// the WAL wants its files back. Once flushed and synced, its part of the WAL is dropped. Until a
-/// flush succeeds the WAL has the batches, or references to those that ``DirectWriter`` has put in
-/// place; a flush only adopts these.
+/// A partition is flushed when it holds enough for a large write, when memory is short, or when the
+/// WAL needs to release files. Once it is flushed and synced, its part of the WAL is dropped. Until
+/// a flush succeeds, the WAL has the batches, or references to those that ``DirectWriter`` has
+/// already written; a flush only adopts those.
 ///
-/// | state | a request for a flush | ends |
+/// | state | effect of a flush request | the state ends |
 /// |---|---|---|
-/// | idle | queues it | |
-/// | queued | is covered | when a round takes it |
-/// | behind a direct write | is covered | with that write, which queues it again |
-/// | flushing | queues it afterwards | with its round |
-/// | backing off | is covered | after a delay, by a retry |
-/// | waiting for space | is covered | when the one partition that retries on a full disk succeeds |
+/// | idle | queues a flush | |
+/// | queued | none needed | when a round takes the partition |
+/// | behind a direct write | none needed | with that write, which queues the flush again |
+/// | flushing | queues another flush afterwards | with its round |
+/// | backing off | none needed | after a delay, with a retry |
+/// | waiting for space | none needed | when the one partition that retries on a full disk succeeds |
 package final class SegmentFlusher: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
-    /// Unflushed bytes of a partition at which it is flushed at the latest.
+    /// A partition is flushed at the latest when it has this many unflushed bytes.
     static let flushBytes = 8 << 20
-    /// Commits report the memory they add in such steps: the node's count is shared by all loops.
+    /// Commits report added memory in steps of this size, because all loops share the node's
+    /// counter.
     private static let reportBytes = 64 << 10
-    /// A round ends with the partition that reaches either; its memory and WAL space are free only
-    /// at its end.
+    /// A round takes no more partitions once it reaches either limit, because it frees memory and
+    /// WAL space only at its end.
     private static let roundBytes = 16 << 20
     private static let roundPartitions = 512
     private static let firstRetry = Int64.milliseconds(100)
@@ -37,7 +38,8 @@ package final class SegmentFlusher: @unchecked Sendable {
 
     private enum Scope {
         case everything
-        /// Only a checkpoint without what retention has dropped: on a full disk that frees space.
+        /// Writes only a checkpoint without the segments that retention has dropped, which frees
+        /// space on a full disk.
         case retiredSegments
     }
 
@@ -66,11 +68,11 @@ package final class SegmentFlusher: @unchecked Sendable {
         /// The memory that its queued or running flush will free.
         var flushingBytes = 0
         var retryDelay = SegmentFlusher.firstRetry
-        /// The WAL wants its space back, whoever else may need the entries.
+        /// Whether the WAL needs its space back, even if followers still need the entries.
         var mustRelease = false
-        /// Its last flush failed, and not for lack of space.
+        /// Whether the last flush failed for a reason other than lack of space.
         var hasFailed = false
-        /// What consumers had fetched from this replica at its last flush.
+        /// The bytes that consumers had fetched from this replica as of its last flush.
         var fetchedBytes: Int64 = 0
         /// Callers that wait for the next flush, and for the running one.
         var waiting: [Signal] = []
@@ -87,16 +89,16 @@ package final class SegmentFlusher: @unchecked Sendable {
     private let recoveryLimiter: LogLimiter
     private var entries: [UInt64: Entry] = [:]
     private var retained: RetainedEntries
-    /// May hold entries that have left the state `queued` since.
+    /// The entries to flush; some may since have left the state `queued`.
     private var queue = Queue<Entry>()
     private var isRoundPlanned = false
     private var reportedUnflushed = 0
-    /// Unflushed bytes from which the largest partitions are looked for again.
+    /// The number of unflushed bytes at which the largest partitions are next searched for.
     private var looksFrom = 0
     private var flushingBytes = 0
-    /// While the disk is full, the partition that finds out when it has free space again.
+    /// While the disk is full, the one partition that retries, to detect free space.
     private var probe: Entry?
-    /// Its writes wait for every flush of their partition that does more than adopt.
+    /// Direct writes wait for every flush of their partition that does more than adopt batches.
     weak var directWriter: DirectWriter?
 
     init(
@@ -153,7 +155,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
     }
 
-    /// The sizes differ, so that partitions that grow at the same rate are not flushed together.
+    /// The threshold varies by group, so that partitions that grow at the same rate are not flushed
+    /// together.
     private static func hasEnoughToFlush(_ partition: Partition) -> Bool {
         partition.log.unflushedBytes >= flushBytes - Int(partition.groupID % 7) * (flushBytes / 32)
     }
@@ -164,7 +167,9 @@ package final class SegmentFlusher: @unchecked Sendable {
         return !partition.log.isAdopting && !overlapsWrites(entry)
     }
 
-    /// A caller that waits gets an exclusive flush, which also replaces files that are lost.
+    /// Whether the flush may run during direct writes.
+    ///
+    /// A waiting caller gets an exclusive flush, which also replaces lost files.
     private func overlapsWrites(_ entry: Entry) -> Bool {
         entry.state == .queued(.everything) && entry.waiting.isEmpty
             && entry.partition.log.canFlushBesideWrites
@@ -177,16 +182,18 @@ package final class SegmentFlusher: @unchecked Sendable {
         enter(.queued(scope), entry)
     }
 
-    /// The WAL wants the files back that hold the partition's oldest entries.
+    /// Requests a flush because the WAL needs to release the files with the partition's oldest
+    /// entries.
     func releaseWanted(_ partition: Partition) {
         guard let entry = entries[partition.groupID] else { return }
         entry.mustRelease = true
-        // It is asked again if the running flush does not suffice.
+        // The WAL asks again if the running flush is not enough.
         if case .flushing = entry.state { return }
         request(entry)
     }
 
-    /// Has the partition's segments and checkpoint brought up to date, and retired files removed.
+    /// Requests a flush, which updates the partition's segments and checkpoint and removes retired
+    /// files.
     package func requestFlush(_ partition: Partition) {
         guard let entry = entries[partition.groupID] else { return }
         request(entry)
@@ -194,15 +201,15 @@ package final class SegmentFlusher: @unchecked Sendable {
         if partition.log.hasRetiredSegments {
             enter(.queued(.retiredSegments), entry)
         } else if partition.log.hasWrittenAhead {
-            // Adopting takes no space, and only then may retention drop the newest segment.
+            // Adopting takes no space, and retention can drop the newest segment only afterwards.
             enter(.queued(.everything), entry)
         }
     }
 
-    /// Returns once the partition is in its segments, or could not be written to them.
+    /// Returns once the partition's flush has succeeded or failed.
     package func flushAndWait(_ partition: Partition) async { await flushAndWait([partition]) }
 
-    /// The same for several partitions, in their order; when the time is over, the rest is left.
+    /// Flushes several partitions in order, and skips the remaining ones when the time is up.
     func flushAndWait(_ partitions: [Partition], within nanoseconds: Int64 = .max) async {
         guard nanoseconds > 0 else { return }
         let wanted = partitions.compactMap { entries[$0.groupID] }
@@ -246,7 +253,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
     }
 
-    /// Flushes enough for a while: there may be very many partitions to look at.
+    /// Flushes the largest partitions, and more than needed, because searching many partitions is
+    /// costly.
     private func flushLargest() {
         guard !isDiskFull, flushingBytes == 0 || cache.unflushedBytes >= looksFrom else { return }
         let idle = entries.values.filter { $0.state == .idle }
@@ -273,7 +281,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         planRounds()
     }
 
-    /// After this turn, so that the requests of one turn share a round.
+    /// Begins rounds after this turn, so that the requests of one turn share a round.
     private func planRounds() {
         guard !isRoundPlanned, !queue.isEmpty, scheduler.takesFlushRound else { return }
         isRoundPlanned = true
@@ -316,7 +324,8 @@ package final class SegmentFlusher: @unchecked Sendable {
             let duration = (loop.clock.monotonicNanoseconds - began) / Int64(members.count)
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
             reportMemory()
-            // No commit may follow that would see it.
+            // Check here, because there may be no later commit to notice that the cache is over
+            // budget.
             if cache.isOverBudget(without: flushingBytes) { flushLargest() }
             planRounds()
         }
@@ -337,7 +346,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         if scope == .retiredSegments, !isStartUnflushed {
             return log.beginRemoval(now: now, format: format)
         }
-        // In the WAL the record of a change of members may be damaged.
+        // Store the membership too, because the WAL's record of a membership change may get
+        // damaged.
         return log.beginFlush(
             now: now,
             membership: MembershipCoding.encoded(
@@ -348,14 +358,15 @@ package final class SegmentFlusher: @unchecked Sendable {
         )
     }
 
-    /// The partition has nothing to write, or a snapshot is about to take its log's place.
+    /// Skips a flush, because the partition has nothing to write or a snapshot is about to replace
+    /// its log.
     private func skip(_ entry: Entry) {
         enter(.idle, entry)
         finishWaiting(entry)
         truncateRaftLog(entry)
         if probe === entry { endDiskFull() }
         updatePressure(entry)
-        // It commits nothing, so nothing else would ask again.
+        // Under this pressure the partition commits nothing, so nothing else would request a flush.
         if entry.partition.replica.flushPressure >= .segmentDiskFull, entry.state == .idle {
             backOff(entry, Self.firstRetry)
         }
@@ -388,7 +399,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
     }
 
-    /// Whether flushed batches are worth their memory: a follower's only while consumers fetch there.
+    /// Whether flushed batches are worth caching; on a follower, only while consumers fetch from
+    /// it.
     private func hasReaders(_ entry: Entry) -> Bool {
         let partition = entry.partition
         let fetched = partition.traffic.current.bytesOut
@@ -406,7 +418,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         entry.waiting = []
     }
 
-    /// Reports to the node how much memory cannot be given back before it is flushed.
+    /// Reports to the node's budget the memory that only a flush can free.
     private func reportMemory() {
         let now = cache.unflushedBytes
         looksFrom = min(looksFrom, now + cache.budget / 16)
@@ -430,7 +442,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         guard error.reason == .noSpace else {
             entry.hasFailed = true
             updatePressure(entry)
-            // A disk that takes long to fail would keep the worker from all others.
+            // Back off in proportion, or a disk that fails slowly would keep the worker from other
+            // partitions.
             backOff(entry, max(entry.retryDelay, min(10 * duration, .seconds(60))))
             if probe === entry { endDiskFull() }
             return
@@ -439,7 +452,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         if probe == nil { environment.budget.setStuck(true) }
         probe = entry
         backOff(entry, entry.retryDelay)
-        // A full disk stays full for a while; other errors often do not come twice.
+        // A full disk stays full for a while, whereas other errors are often transient.
         entry.retryDelay = min(2 * entry.retryDelay, Self.lastRetry)
     }
 
@@ -452,7 +465,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
     }
 
-    /// All that waited for free space try again.
+    /// Retries all partitions that waited for free space.
     private func endDiskFull() {
         probe = nil
         environment.budget.setStuck(false)
@@ -465,17 +478,17 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
     }
 
-    /// While segments cannot be written, a replica takes in no more than is written at once: it would
-    /// be in memory for as long.
+    /// While segments cannot be written, limits a replica to one flush of data, since it all stays
+    /// in memory.
     private func updatePressure(_ entry: Entry) {
         let (log, replica) = (entry.partition.log, entry.partition.replica)
-        // A snapshot has taken the place of what could not be written.
+        // A snapshot has replaced the batches that could not be written.
         if log.unflushedBytes == 0 { entry.hasFailed = false }
         let isMuch = log.unflushedBytes >= Self.flushBytes
         if entry.hasFailed && isMuch {
             replica.flushPressure = .flushBlocked
         } else if isDiskFull && (isMuch || cache.isOverBudget) {
-            // On a full disk all of them wait, and together hold more than each may.
+            // On a full disk all partitions wait, and together they can exceed the cache's budget.
             replica.flushPressure = .segmentDiskFull
         } else {
             replica.flushPressure = entry.hasFailed ? .flushFailing : .normal

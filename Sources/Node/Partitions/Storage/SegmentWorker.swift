@@ -2,19 +2,20 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// Does the blocking work on the directories of one loop's partitions, with direct writes in parallel.
+/// Does the blocking work on the directories of one loop's partitions, with direct writes in
+/// parallel.
 ///
-/// A disk takes several synced appends at once in little more than the time of one. Jobs start in the
-/// order in which they were given:
+/// A disk handles several concurrent synced appends in little more than the time of one. Jobs start
+/// in submission order:
 ///
 /// | job | thread | overlaps with |
 /// |---|---|---|
-/// | ``execute(_:)``: opening, removing, snapshots, repairs | the main one | nothing |
-/// | ``executeBesideWrites(_:)``: flushes, cleaning, scrubbing | the main one | direct writes |
-/// | ``executeDirectWrite(_:)`` | one of their own | those, and direct writes |
+/// | ``execute(_:)``: opening, removing, snapshots, repairs | main | nothing |
+/// | ``executeBesideWrites(_:)``: flushes, cleaning, scrubbing | main | direct writes |
+/// | ``executeDirectWrite(_:)`` | a writer thread | the row above, and other direct writes |
 ///
-/// Jobs that overlap never write the same file. A log sees to that for its flushes. Cleaning and
-/// scrubbing read what a checkpoint names, and write only files of a new generation.
+/// Jobs that overlap never write the same file. A log ensures that for its flushes. Cleaning and
+/// scrubbing read the files that a checkpoint names, and write only files of a new generation.
 package final class SegmentWorker: Worker, @unchecked Sendable {
     // Unchecked: as its superclass; `state` is guarded.
     private enum Kind {
@@ -28,7 +29,7 @@ package final class SegmentWorker: Worker, @unchecked Sendable {
 
     private struct State {
         var waiting = Queue<Job>()
-        /// Exclusive jobs that the main thread has and has not finished.
+        /// The number of unfinished exclusive jobs on the main thread.
         var exclusiveJobs = 0
         var idleWriters: [Worker]
     }
@@ -73,7 +74,7 @@ package final class SegmentWorker: Worker, @unchecked Sendable {
         update { $0.waiting.append(Job(kind: kind, body: body)) }
     }
 
-    /// Jobs are handed on under the lock, so that they reach the main thread in order.
+    /// Jobs are dispatched under the lock, so that they reach the main thread in order.
     private func update(_ change: (inout State) -> Void) {
         state.withLock { state in
             change(&state)

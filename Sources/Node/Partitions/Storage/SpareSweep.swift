@@ -1,7 +1,7 @@
 import LogStorage
 import Platform
 
-/// Gives back the spare segment files of one loop's partitions when they expire or space is short.
+/// Releases the spare segment files of one loop's partitions when they expire or space is short.
 struct SpareSweep {
     private static let interval = Int64.milliseconds(500)
 

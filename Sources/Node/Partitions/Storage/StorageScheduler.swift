@@ -15,23 +15,25 @@ package final class StorageScheduler: @unchecked Sendable {
 
     private enum State {
         case idle
-        /// Until the budget allows the next step.
+        /// The next step waits for the disk budget.
         case waiting
         case running
         case stopped
     }
 
-    /// Does its work, and returns the bytes read and written and what to do on the loop then.
+    /// A step does its work, and returns the bytes read and written and a completion to run on the
+    /// loop.
     private typealias Step = @Sendable () -> (bytes: Int, completion: @Sendable () -> Void)
 
-    /// Flush rounds at the worker: one in progress and the next, so that it never idles.
+    /// The limit on flush rounds at the worker: one in progress and the next, so that it never
+    /// idles.
     ///
-    /// More would delay other users of the worker, and a partition that waits takes along what comes
-    /// meanwhile.
+    /// More would delay other users of the worker, and a waiting partition's flush includes the
+    /// batches that arrive meanwhile.
     private static let mostRounds = 2
-    /// A round of more partitions is one whose syncs are shared, and may take long.
+    /// A round with more partitions shares its syncs, and may take long.
     private static let mostUnsharedPartitions = 8
-    /// A worker that completes no flush and no direct write for this long is held up.
+    /// A worker that completes no flush and no direct write for this long is stalled.
     private static let stallTimeout = Int64.milliseconds(250)
     /// How long a step yields to flushes that keep the worker busy.
     private static let flushPrecedence = Int64.milliseconds(100)
@@ -42,7 +44,7 @@ package final class StorageScheduler: @unchecked Sendable {
     /// The number of partitions in each flush round at the worker, oldest first.
     private var rounds: [Int] = []
     private var directWrites = 0
-    /// When the worker last completed a flush round or a direct write, or got one while it had none.
+    /// When the worker last completed a flush round or a direct write, or received one while idle.
     private var lastProgress: Int64 = 0
     private var steps = Priority.allCases.map { _ in Queue<Step>() }
     private var state = State.idle
@@ -55,7 +57,8 @@ package final class StorageScheduler: @unchecked Sendable {
 
     var takesFlushRound: Bool { rounds.count < Self.mostRounds }
 
-    /// A partition that waits for a thread takes along what comes meanwhile.
+    /// Whether a writer thread is free; a waiting partition's write includes the batches that
+    /// arrive meanwhile.
     var takesDirectWrite: Bool { directWrites < worker.writerCount }
 
     /// Whether a direct write would wait behind the flushes of many partitions.
@@ -158,10 +161,10 @@ package final class StorageScheduler: @unchecked Sendable {
     }
 }
 
-/// What the background work of a whole node may take of its disk, and of a processor.
+/// Limits the disk bandwidth and CPU time of a whole node's background work.
 package final class DiskBudget: Sendable {
     private let bytesPerSecond: Int
-    /// When the steps so far are paid for, on the monotonic clock.
+    /// The time until which past steps have used up the budget, on the monotonic clock.
     private let paidUntil = Mutex(Int64(0))
 
     package init(bytesPerSecond: Int) {
@@ -171,7 +174,8 @@ package final class DiskBudget: Sendable {
 
     func delay(now: Int64) -> Int64 { max(0, paidUntil.withLock { $0 } - now) }
 
-    /// A step costs its bytes, and at least twice its time: decompression moves few bytes.
+    /// Charges a step for its bytes, and for at least twice its duration, because decompression
+    /// moves few bytes.
     func charge(_ bytes: Int, from began: Int64, to ended: Int64) {
         let transfer = Int64(Double(bytes) / Double(bytesPerSecond) * 1e9)
         let cost = max(transfer, 2 * (ended - began))

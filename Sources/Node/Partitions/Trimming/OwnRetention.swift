@@ -5,19 +5,21 @@ import NodeCore
 import Raft
 import RaftRuntime
 
-/// A node's own retention trims its followers and a partition's only replica, and nothing else.
+/// A node's own retention applies only to followers, and to the only replica of a partition.
 extension Partition {
-    /// Why nothing that depends on the log's start is served here: it may be later than the cluster's.
+    /// The error for requests that depend on the log start while it may be later than the
+    /// cluster's.
     ///
-    /// Every client retries this error, and ``TrimmedLeaders`` ends it.
+    /// Every client retries this error, and ``TrimmedLeaders`` resolves the condition.
     package var startRefusal: ErrorCode? { log.trimmed == nil ? nil : .notLeaderOrFollower }
 
-    /// Follows the cluster's retention; returns whether a checkpoint is due.
+    /// Applies the node's own retention, after the cluster's; returns whether a checkpoint is due.
     func applyOwnRetention(in environment: ShardEnvironment) -> Bool {
         let clock = environment.clusterClock
         let hasCaughtUp = log.trimmed.map { clusterHasDeleted($0, by: clock) } ?? false
         if hasCaughtUp { log.unmarkTrimmed() }
-        // A starting node has not declared its settings, which may become the cluster's by an act.
+        // A starting node has not yet declared its settings, which may become the cluster's through
+        // an act.
         guard let own = configuration.ownRetention, mayTrim, !clock.isStarting else {
             return hasCaughtUp
         }
@@ -40,7 +42,7 @@ extension Partition {
             undo.isKept || undo.retention != nil || !undo.copies.isEmpty
             || !log.hidden.entries.isEmpty
         let leads = replica.info.leader == replica.manager.replicaID
-        // After a majority's crash, the longest cached log may have to refill all others.
+        // After a majority crashes, the longest cached log may have to refill all other replicas.
         let mayBeOnlySource = configuration.cachesWrites && !replica.isAlone
         return !isInternal && configuration.hasOwnRetention && !keepsForUndo && !mayBeOnlySource
             && !log.remote.isTiered && !isUploading && log.logEndOffset > log.visibleStartOffset

@@ -49,7 +49,7 @@ extension PartitionShard {
         return ReplicaStart(offset: log.logStartOffset, isTrimmed: log.trimmed != nil)
     }
 
-    /// `nil` if that node does not say.
+    /// The log start of another node's replica; `nil` without a response.
     func start(of group: UInt64, on node: Int32) async -> ReplicaStart? {
         var request = ByteWriter(capacity: 8)
         request.write(group)

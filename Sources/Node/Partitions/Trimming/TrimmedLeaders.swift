@@ -6,25 +6,28 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// A trimmed leader's snapshot would take from its receiver what the leader lacks; Raft asks again.
+/// A trimmed leader withholds a snapshot that would remove records from its receiver; Raft retries.
 struct SnapshotWithheld: Error {}
 
-/// Has a leader with ``TrimmedRecords`` hand over to a replica that has more of the log.
+/// Makes a leader with ``TrimmedRecords`` transfer leadership to a replica that has more of the
+/// log.
 ///
-/// If no replica has more, this one's start is the cluster's, and its mark ends. Leadership moves
-/// only to a lower start, so it comes to rest.
+/// If no replica has more, the leader's log start is the cluster's, and its mark is cleared.
+/// Leadership moves only to a lower log start, so it settles.
 ///
-/// Meanwhile it sends no snapshot while a replica that responds has more, or none responds.
-/// Otherwise the others could lose the trimmed records in turn, each when it lags.
+/// Meanwhile the leader sends no snapshot while a responding replica has more, or none responds.
+/// Otherwise the other replicas could lose the trimmed records one by one, each when it lags.
 final class TrimmedLeaders: PartitionObserver {
-    /// If all replicas respond for so long and none takes over, none can without a snapshot.
+    /// If all replicas respond for this long and none takes over, none can do so without a
+    /// snapshot.
     fileprivate static let handoverTimeout = Int64.seconds(20)
 
     private let loop: EventLoop
 
     init(loop: EventLoop) { self.loop = loop }
 
-    /// An undo has revealed records that this replica dropped when its disk was full.
+    /// Marks the log as trimmed if an undo has revealed records that this replica dropped when its
+    /// disk was full.
     func hidingChanged(in partition: Partition) {
         let log = partition.log
         guard log.trimmed == nil, log.hidden.droppedBefore > log.hidden.end,
@@ -34,7 +37,8 @@ final class TrimmedLeaders: PartitionObserver {
         startComparing(partition)
     }
 
-    /// A leader serves only after its first commit, and that may need a snapshot.
+    /// Starts comparing at the election, because a leader serves only after its first commit, which
+    /// may need a snapshot.
     func leaderChanged(of partition: Partition, to leader: KnownLeader) {
         startComparing(partition)
     }
@@ -64,6 +68,8 @@ extension Partition {
 }
 
 extension PartitionShard {
+    /// Compares the leader's log start with its peers', and hands over if one has more.
+    ///
     /// - Returns: Whether to try again.
     fileprivate func compareStarts(
         of partition: Partition,
@@ -95,7 +101,8 @@ extension PartitionShard {
         }
         let now = loop.clock.monotonicNanoseconds
         if starts.count < peers.count { since = now }
-        // Without any response, a replica that returns would get the snapshot before it is asked.
+        // If no peer has responded, a returning replica would get the snapshot before it is asked
+        // for its log start.
         let isHarmless = fuller.isEmpty && !starts.isEmpty
         let isOverdue = now - since >= TrimmedLeaders.handoverTimeout
         if isOverdue, !isHarmless, !partition.sharesTrimmedLog {

@@ -11,7 +11,7 @@ struct FetchAuthorization {
         case refused(ErrorCode)
     }
 
-    /// What the decisions depend on; a session keeps them for as long as it stays the same.
+    /// The inputs of the decisions; a session reuses its decisions while these stay the same.
     struct Basis: Equatable {
         fileprivate let access: Access
         fileprivate let imageVersion: UInt64
@@ -32,7 +32,7 @@ struct FetchAuthorization {
     private let published: PublishedImage
     private let byID: Bool
     private let isRefusedReplica: Bool
-    /// A topic's partitions mostly follow one another.
+    /// The last topic that was looked up, since a topic's partitions are mostly consecutive.
     private var last: (key: FetchSession.Key, topic: Topic)?
 
     init(_ access: Access, isFromConsumer: Bool, byID: Bool, in published: PublishedImage) {
@@ -46,7 +46,7 @@ struct FetchAuthorization {
         isRefusedReplica = !isFromConsumer && access.denial(of: .clusterAction, on: .cluster) != nil
     }
 
-    /// Whether no metadata was published since it was made.
+    /// Whether no metadata has been published since this value was created.
     var isCurrent: Bool { published.version == basis.imageVersion }
 
     mutating func source(of key: FetchSession.Key) -> Source {
@@ -71,7 +71,8 @@ struct FetchAuthorization {
         if isRefusedReplica { return .refused(.topicAuthorizationFailed) }
         let access = basis.access
         if basis.isFromConsumer, !access.isUnrestricted {
-            // An id that is unknown now must not be looked up again, when it might be known.
+            // Refuse an unknown id here, because a second lookup might find the topic without an
+            // ACL check.
             guard let name = byID ? access.topicName(of: key.topicID) : key.topic else {
                 return .refused(.unknownTopicId)
             }
@@ -87,7 +88,7 @@ struct FetchAuthorization {
     }
 }
 
-/// Read on each topic of the fetch's session, or ClusterAction to fetch as a replica.
+/// Requires Read on each topic of the fetch's session, or ClusterAction to fetch as a replica.
 extension FetchRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         .checkedByHandler

@@ -7,13 +7,13 @@ import Synchronization
 ///
 /// A round costs one hand-over out and one back, however many loops take part.
 final class FetchFanOut: @unchecked Sendable {
-    // Unchecked: but for `running` and `done`, it is confined to the connection's loop.
+    // Unchecked: except for `running` and `done`, it is confined to the connection's loop.
     private let shards: [PartitionShard]
     private let loop: EventLoop
     private let charge: RecordsCharge
-    /// By loop, each made at its first use.
+    /// One ``ShardFetch`` per loop, each created on first use.
     private var byLoop: [ShardFetch?]
-    /// Those of the next round.
+    /// The shard fetches of the next round.
     private var due: [ShardFetch] = []
     private let running = Atomic(0)
     private let done = Signal()
@@ -25,7 +25,7 @@ final class FetchFanOut: @unchecked Sendable {
         byLoop = shards.map { _ in nil }
     }
 
-    /// Adds a read to the next round, which has at most `count`.
+    /// Adds a read to the next round, which has at most `count` reads.
     func add(
         _ item: consuming ReadItem,
         at place: Int,

@@ -8,7 +8,7 @@ import Synchronization
 /// The task lasts from the first fetch until the connection ends, so that its stack and its arrays
 /// are allocated once.
 final class FetchInbox: ConnectionState, @unchecked Sendable {
-    // Unchecked: but for the signal and the session, it is confined to the connection's loop.
+    // Unchecked: except for the signal and the session, it is confined to the connection's loop.
 
     struct Fetch {
         let request: FetchRequest
@@ -23,6 +23,8 @@ final class FetchInbox: ConnectionState, @unchecked Sendable {
     private var waiting: Fetch?
     private var hasTask = false
 
+    /// Queues a fetch for the task.
+    ///
     /// - Returns: Whether the caller must start the task.
     func put(_ fetch: Fetch) -> Bool {
         precondition(waiting == nil, "fetch \(fetch.response.correlationID) overtakes another")

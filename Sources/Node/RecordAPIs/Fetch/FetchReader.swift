@@ -10,11 +10,12 @@ import Partitions
 import Platform
 import Synchronization
 
-/// Reads the fetches of one connection, one at a time, each from the first look to the last.
+/// Performs the fetches of one connection, one at a time, each from its first read to its last.
 ///
-/// Its arrays keep their memory from one fetch to the next, so that a steady fetch allocates none.
+/// Its arrays keep their capacity from one fetch to the next, so that steady fetches allocate
+/// nothing.
 struct FetchReader {
-    /// What a round of reads has found, over all its partitions.
+    /// The totals of a round of reads, over all its partitions.
     private struct Round {
         var recordBytes = 0
         var mustBeReported = false
@@ -24,7 +25,7 @@ struct FetchReader {
         var lacksMemory = false
         var lacksWatch = false
 
-        /// The result's outcome is final for this round.
+        /// Adds a result whose outcome is final for this round.
         mutating func accept(
             _ result: inout FetchResult,
             of session: FetchSession,
@@ -45,7 +46,7 @@ struct FetchReader {
     }
 
     private let cache: MetadataCache
-    /// The most record bytes of a response, whatever its request allows.
+    /// The limit on a response's record bytes, whatever its request allows.
     private let fetchMaxBytes: Int
     private let client: ClientConnection
     private let budget: MemoryBudget
@@ -55,21 +56,22 @@ struct FetchReader {
     private let shards: FetchFanOut
 
     private var referrals = Referrals()
-    /// For fetches without a session.
+    /// The session object for fetches without a session.
     let spare: FetchSession
     private var session: FetchSession
     private var maxBytes = 0
     private var minBytes = 0
     private var deadline: Int64 = 0
     var results = FetchResults()
-    /// How many of the results are of partitions that cannot be read.
+    /// The number of results for partitions that cannot be read.
     private var refusedCount = 0
-    /// What the budget holds for the results.
+    /// The bytes that are charged to the budget for the results.
     private var resultBytes = 0
-    /// The places of the partitions that the last round has read, in the order of their turns.
+    /// The result indices of the partitions that the last round read, in serving order.
     private var reading: [Int] = []
     private var round = Round()
-    /// From its first wait for records on, its downloads go before those of fetches that do not wait.
+    /// Set once the fetch has waited for records; its downloads then precede those of fetches that
+    /// do not wait.
     private var waits = false
 
     /// `signal` ends a wait for records; the connection's end must fire it.
@@ -140,7 +142,8 @@ struct FetchReader {
         results.sort()
     }
 
-    /// A request is counted for the partitions that it names, but a session makes others due.
+    /// Charges the results, because a request is charged only for the partitions that it names, and
+    /// a session adds others.
     private mutating func countResults(_ count: Int) {
         let bytes = count < MessageLimits.leastCountedElements ? 0 : count * Self.bytesPerResult
         guard bytes != resultBytes else { return }
@@ -169,7 +172,8 @@ struct FetchReader {
             let (outcome, offset) = (result.outcome, session[result.slot].fetchOffset)
             let isReadCommitted = session.terms.isReadCommitted
             let end = isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
-            // Who asks again where there was nothing yet has not been sent in vain.
+            // Record a referral only if there were records: otherwise a repeated fetch does not
+            // mean that the follower failed.
             guard outcome.preferredReplica != nil, offset < end, let group = result.groupID else {
                 continue
             }
@@ -177,8 +181,8 @@ struct FetchReader {
         }
     }
 
-    /// Names the leaders of partitions that were asked of the wrong node (KIP-951), or, for a client
-    /// that does not know of that, none.
+    /// Adds the leaders of partitions that were requested from the wrong node (KIP-951), or omits
+    /// them if the client's version lacks the field.
     mutating func nameLeaders(_ isUnderstood: Bool) {
         for place in reading where results.found[place].outcome.error != .none {
             guard isUnderstood else {
@@ -187,7 +191,7 @@ struct FetchReader {
             }
             let outcome = results.found[place].outcome
             guard outcome.error == .notLeaderOrFollower, outcome.leader == nil else { continue }
-            // No replica here knows better than the metadata.
+            // No local replica knows the leader, so use the metadata.
             let image = cache.image
             guard let partition = results.found[place].groupID.flatMap(image.partition(ofGroup:)),
                 let found = cache.leadership(of: partition, in: image),
@@ -197,8 +201,8 @@ struct FetchReader {
         }
     }
 
-    /// Reads until there is enough, something is wrong that the client must know, time is up, or
-    /// nobody is there any more.
+    /// Reads until there is enough data, there is an error to report, the wait times out, or the
+    /// client disconnects.
     mutating func read() async {
         await readOnce(watching)
         var memoryDeadline: Int64?
@@ -210,11 +214,11 @@ struct FetchReader {
                 guard now < end else { return }
                 await waitForMemory(atMost: end - now)
             } else {
-                // A request that only waits must not keep others from being read.
+                // A waiting request must not hold memory that others need in order to be read.
                 let end = round.hasGap ? deadline + Self.gapDelay : deadline
                 guard now < end, !budget.isExhausted else { return }
-                // Downloads were started for a fetch that does not wait, or a shard has set no
-                // watches because its records seemed enough, and then did not fit.
+                // Read again if the downloads were started for a fetch that does not wait, or if a
+                // shard set no watches because its records seemed enough but then did not fit.
                 if round.hasDownload && !waits || round.lacksWatch {
                     waits = true
                     await readOnce(.always)
@@ -223,24 +227,27 @@ struct FetchReader {
                 await waitForRecords(until: min(end, now + Self.longestWait))
             }
             await readOnce(watching)
-            // Pause, so that not every commit has the records read again.
+            // Pause, so that the records are not read again after every commit.
             if !isEnough && round.recordBytes > 0 {
                 await client.loop.sleep(nanoseconds: Self.pause)
             }
         }
     }
 
-    /// A partition's result, and its read or its part of the response.
+    /// The memory of a partition's result, plus that of its read or its part of the response.
     private static let bytesPerResult = 512
     private static let pause = Int64.milliseconds(5)
-    /// Lets a gap batch alone arrive after the client's own deadline.
+    /// Delays a response with only a gap batch until after the client's own deadline.
     ///
-    /// A client rounds its wait down. Before its deadline, kafka-go takes such a batch to mean offset 1.
+    /// A client rounds its wait down. Before its deadline, kafka-go takes such a batch to mean
+    /// offset 1.
     private static let gapDelay = Int64.milliseconds(2)
-    /// After this a waiting fetch checks again whether the node needs its memory.
+    /// After this time a waiting fetch checks again whether the node needs its memory.
     private static let longestWait = Int64.seconds(1)
-    /// Then it is answered without records, whatever it would wait for: a client that has stopped
-    /// reading does not ask again, and so leaves the queue to those that do.
+    /// After this long without memory, a fetch responds without records, whatever its own timeout.
+    ///
+    /// A client that has stopped reading does not fetch again, and so leaves the queue to active
+    /// clients.
     private static let memoryTimeout = Int64.milliseconds(500)
 
     private func waitForMemory(atMost nanoseconds: Int64) async {
@@ -250,11 +257,12 @@ struct FetchReader {
         charge.pool.forget(signal)
     }
 
-    /// Drops the records found so far: they are read again afterwards.
+    /// Waits for a change, after dropping the records found so far, which are read again
+    /// afterwards.
     private mutating func waitForRecords(until end: Int64) async {
         waits = true
         dropRecords()
-        // A download goes on into the cache if the fetch ends first.
+        // A download continues into the cache if the fetch ends first.
         var downloads: [(completion: DownloadCompletion, token: Int)] = []
         for place in reading where round.hasDownload {
             guard let download = results.found[place].outcome.download else { continue }
@@ -295,17 +303,18 @@ struct FetchReader {
         )
     }
 
-    /// A session watches also between its fetches.
+    /// When to set watches; a session also watches between its fetches.
     private var watching: ShardFetch.Watching {
         if session.isKept { return .always }
         let mayWait = minBytes > 0 && client.loop.clock.monotonicNanoseconds < deadline
         return mayWait ? .unlessEnough(minBytes: minBytes) : .never
     }
 
-    /// Serves the partitions that are due, by their turns; in one round if all is in memory and fits.
+    /// Reads the due partitions in serving order; one round suffices if all records are in memory
+    /// and fit.
     private mutating func readOnce(_ watching: ShardFetch.Watching) async {
         dropRecords()
-        // This may undo the signal of the connection's end, which is checked before each wait.
+        // This may clear the signal of the connection's end, so that is checked before each wait.
         signal.reset()
         var space = ResponseSpace(bytes: min(maxBytes, charge.pool.share))
         planFirstRound(within: space)
@@ -345,7 +354,7 @@ struct FetchReader {
         }
     }
 
-    /// Whether what was read ahead differs from what a read in order would give.
+    /// Whether the read-ahead result differs from what a read in order would return.
     private func mustRead(_ place: Int, within space: ResponseSpace) -> Bool {
         if case .deferred = results.found[place].outcome.omission { return true }
         let count = results.found[place].outcome.records.count
@@ -353,8 +362,8 @@ struct FetchReader {
         return count > space.bytes || isBatchTooLarge && space.mustReturnOne
     }
 
-    /// The partition whose turn it is, and the deferred ones after it that fit even if all before
-    /// them take what they expect.
+    /// Plans a round with the next partition, and the later deferred ones that fit even if all
+    /// earlier ones take their expected bytes.
     private func planRound(from position: Int, within space: ResponseSpace) {
         func add(_ place: Int, _ mode: ReadMode) {
             shards.add(item(place, session[results.found[place].slot], mode), at: place)

@@ -5,27 +5,27 @@ import LogStorage
 import NodeCore
 import Partitions
 
-/// What was found for one partition of a fetch.
+/// The result for one partition of a fetch.
 ///
-/// A copy costs ten retains and releases, so results are worked on in place, as `inout`.
+/// A copy costs ten retains and releases, so results are changed in place, as `inout`.
 struct FetchResult: Sendable {
-    /// Where the session has the partition, and its turn there.
+    /// The partition's slot in the session, and its position in the serving order.
     let slot: Int
     let turn: Int
     /// `nil` for a partition that does not exist, or that the client may not read.
     var groupID: UInt64?
-    /// The consumer is not sent to a follower, because that was in vain.
+    /// Whether the consumer is served here, because a referral to a follower has failed.
     var staysHere = false
     var outcome: ReadOutcome
 }
 
-/// What was found for the partitions of a fetch that are due, in the places of ``FetchSession/due``.
+/// The results for the due partitions of a fetch, at the same indices as ``FetchSession/due``.
 struct FetchResults {
     var found: [FetchResult] = []
-    /// The places, in the order in which their partitions are served.
+    /// The indices of the results, in serving order.
     private(set) var order: [Int] = []
 
-    /// Must follow additions to ``found``.
+    /// Call it after adding to ``found``.
     mutating func sort() {
         order.append(contentsOf: order.count..<found.count)
         order.sort { [found] in found[$0].turn < found[$1].turn }
@@ -36,7 +36,8 @@ struct FetchResults {
         order.emptyForNextFetch()
     }
 
-    /// The response, which takes the records; and in the session a note of what the client is told.
+    /// Builds the response, which takes the records, and records in the session what the client is
+    /// sent.
     mutating func takeResponse(to plan: FetchPlan) -> FetchResponse {
         var builder = ResponseBuilder(plan, expecting: order.count)
         var unknown: [Int] = []
@@ -47,7 +48,7 @@ struct FetchResults {
                 builder.append(&found[place])
             }
         }
-        // Kafka lists them last.
+        // Kafka lists unknown partitions last.
         for place in unknown { builder.append(&found[place]) }
         return builder.finish()
     }
@@ -57,7 +58,7 @@ private struct ResponseBuilder {
     private let plan: FetchPlan
     private let expected: Int
     private var topics: [FetchResponse.FetchableTopicResponse] = []
-    /// Those of the last topic, and the slot of the first of them.
+    /// The partitions of the last topic, and the slot of the first of them.
     private var partitions: [FetchResponse.PartitionData] = []
     private var first = 0
 
@@ -142,7 +143,8 @@ extension FetchResponse.PartitionData {
 }
 
 extension ErrorCode {
-    /// Unknown to its client: a forbidden partition looks the same whether it exists or not.
+    /// Whether the partition is unknown to the client; an unauthorized one looks the same whether
+    /// it exists or not.
     fileprivate var isOfUnknownPartition: Bool {
         self == .unknownTopicOrPartition || self == .unknownTopicId
             || self == .topicAuthorizationFailed

@@ -6,8 +6,8 @@ import Partitions
 
 /// The partitions of a fetch session, or of one fetch without a session, and which of them are due.
 ///
-/// A partition is quiet while a read would find nothing that its client does not know; its watch
-/// ends that. All others are due, and a fetch looks at those alone (decision 99).
+/// A partition is quiet while a read would find nothing new for the client, until its watch fires.
+/// All other partitions are due, and a fetch reads only those (decision 99).
 final class FetchSession: @unchecked Sendable {
     // Unchecked: confined to the loop of its connection.
 
@@ -39,9 +39,10 @@ final class FetchSession: @unchecked Sendable {
         fileprivate(set) var turn: Int
         /// The serial of its watch; 0 without one.
         fileprivate(set) var watch = 0
-        /// From these offsets a read would repeat the last one's offsets, and find nothing else.
+        /// The fetch offsets at which a read would find no records, and the same log offsets as the
+        /// last read.
         fileprivate var quietOffsets: Range<Int64> = 0..<0
-        /// What the last response said of it; `nil` before the first, and after an error.
+        /// The offsets in the last response; `nil` before the first response, and after an error.
         fileprivate(set) var sent: ReportedOffsets?
         fileprivate(set) var source = FetchAuthorization.Source.refused(.unknownTopicOrPartition)
         fileprivate var isListedAsDue = false
@@ -53,14 +54,15 @@ final class FetchSession: @unchecked Sendable {
         var isQuiet: Bool { quietOffsets.contains(fetchOffset) }
     }
 
-    /// What a request asks of all its partitions alike.
+    /// The options of a request that apply to all its partitions.
     struct Terms: Equatable {
         var isReadCommitted = false
-        /// The consumer knows that it may read from followers (KIP-392).
+        /// Whether the consumer supports fetching from followers (KIP-392).
         var mayFollow = false
-        /// The nodes in its rack that it can reach, unless this is one of them.
+        /// The reachable nodes in the consumer's rack; empty if this node is one of them.
         var nearNodes: [Int32] = []
-        /// TLS needs the records in memory, and would read a region of a file again, unchecked.
+        /// TLS needs the records in memory, and would otherwise read a file region again without
+        /// checking it.
         var isEncrypted = false
     }
 
@@ -70,13 +72,13 @@ final class FetchSession: @unchecked Sendable {
     private(set) var lastUsed: Int64
     private(set) var terms = Terms()
     private var basis: FetchAuthorization.Basis?
-    /// Whether it outlasts its fetch.
+    /// Whether the session continues after its fetch.
     private(set) var isKept = false
     private var isFetching = false
 
     private let shards: [PartitionShard]
     let changes = ChangedPartitions()
-    // Both by slot.
+    // Both arrays are indexed by slot.
     private var entries: [Entry] = []
     private(set) var keys: [Key] = []
     private var slots: [Key: Int] = [:]
@@ -86,11 +88,11 @@ final class FetchSession: @unchecked Sendable {
     private(set) var due: [Int] = []
     private var lastTurn = 0
     private var lastSerial = 0
-    /// Empty between calls; it keeps its memory.
+    /// A scratch array, which is empty between calls and keeps its capacity.
     private var changed: [PartitionWatch] = []
-    /// By shard, the watches to withdraw.
+    /// The watches to cancel, per shard.
     private var cancelled: [[(groupID: UInt64, watch: PartitionWatch)]] = []
-    /// How often an entry was accessed since the last fetch ended: the measure of a fetch's work.
+    /// The number of entry accesses since the last fetch ended, which measures a fetch's work.
     private var steps = 0
 
     init(on shards: [PartitionShard], at now: Int64 = 0) {
@@ -99,14 +101,15 @@ final class FetchSession: @unchecked Sendable {
     }
 
     var count: Int { slots.count }
-    /// The partitions for which it has memory: the most that it ever had, or was first asked for.
+    /// The number of partitions that the session has memory for: its peak, or the size of its first
+    /// request.
     var size: Int { max(entries.count, reservedCount) }
 
     var usedSlots: [Int] { entries.indices.filter { !self[$0].isForgotten } }
 
     func haveOneTopic(_ one: Int, _ other: Int) -> Bool { keys[one].hasTopic(of: keys[other]) }
 
-    /// The only way to an entry, so that no step goes uncounted.
+    /// The only access to an entry, so that every step is counted.
     private(set) subscript(slot: Int) -> Entry {
         @inline(__always) get {
             steps &+= 1
@@ -127,7 +130,7 @@ final class FetchSession: @unchecked Sendable {
         lastUsed = now
     }
 
-    /// Updates the partitions that it has, and adds the others at the end.
+    /// Updates the partitions that are in the session, and appends the others.
     func put(_ topics: [FetchRequest.FetchTopic]) {
         if entries.isEmpty { reserveCapacity(topics.reduce(0) { $0 + $1.partitions.count }) }
         for topic in topics {
@@ -141,7 +144,8 @@ final class FetchSession: @unchecked Sendable {
         }
     }
 
-    /// Growing by doubling would take up to twice the memory for which a request is counted.
+    /// Reserves the exact size, since doubling could take twice the memory that the request is
+    /// charged.
     private func reserveCapacity(_ count: Int) {
         reservedCount = count
         entries.reserveCapacity(count)
@@ -164,7 +168,7 @@ final class FetchSession: @unchecked Sendable {
         return slot
     }
 
-    /// ``begin(_:_:)`` must follow before the next ``put(_:)``.
+    /// Removes partitions; ``begin(_:_:)`` must follow before the next ``put(_:)``.
     func forget(_ topics: [FetchRequest.ForgottenTopic]) {
         for topic in topics {
             var key = Key(topic: topic.topic, topicID: topic.topicId)
@@ -180,10 +184,10 @@ final class FetchSession: @unchecked Sendable {
 
     // MARK: A fetch
 
-    /// Begins a fetch, which ``endFetch()`` must end, and settles what is ``due``.
+    /// Begins a fetch, which ``endFetch()`` must end, and determines which partitions are ``due``.
     ///
-    /// After a change of the metadata all partitions are authorized and looked up again, but only
-    /// those that it concerns are read.
+    /// After a metadata change all partitions are authorized and looked up again, but only the
+    /// affected ones are read.
     func begin(_ terms: Terms, _ authorization: inout FetchAuthorization) {
         isFetching = true
         collectChanges()
@@ -220,7 +224,7 @@ final class FetchSession: @unchecked Sendable {
         mark(slot)
     }
 
-    /// Makes the partitions due whose watches have ended.
+    /// Marks the partitions whose watches have fired as due.
     func collectChanges() {
         changes.take(into: &changed)
         for watch in changed
@@ -247,23 +251,27 @@ final class FetchSession: @unchecked Sendable {
         return PartitionWatch(slot: slot, serial: lastSerial)
     }
 
-    /// The partition has taken the watch.
+    /// Records that the watch is set on its partition.
     func adopt(_ watch: PartitionWatch) { self[watch.slot].watch = watch.serial }
 
-    /// Notes a read; it `isSteady` if its outcome can change only together with its partition.
+    /// Records a read; `isSteady` means that its outcome can change only when its partition
+    /// changes.
     func noteRead(_ outcome: ReadOutcome, at slot: Int, isSteady: Bool) {
         let entry = self[slot]
         let end = terms.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
-        // Whether a log diverges depends on the offset, so then no later one is known to be quiet.
+        // Divergence depends on the offset, so with a last fetched epoch no later offset is known
+        // to be quiet.
         let last = entry.lastFetchedEpoch < 0 ? outcome.highWatermark : entry.fetchOffset
         let canBeQuiet = isSteady && entry.watch != 0 && end <= last && last < .max
         self[slot].quietOffsets = canBeQuiet ? end..<last + 1 : 0..<0
     }
 
-    /// Notes what a response says of a partition; with `servesLast` its turn is then the last, so
-    /// that none starves.
+    /// Records a partition's part of a response.
     ///
-    /// - Returns: Whether the client does not know it yet.
+    /// With `servesLast`, a partition that returned records moves to the end of the serving order,
+    /// so that none starves.
+    ///
+    /// - Returns: Whether the outcome is new to the client.
     func noteSent(_ outcome: ReadOutcome, at slot: Int, servesLast: Bool) -> Bool {
         let offsets = ReportedOffsets(outcome)
         if outcome.records.isEmpty {
@@ -276,7 +284,9 @@ final class FetchSession: @unchecked Sendable {
         return true
     }
 
-    /// - Returns: The steps that the fetch has taken.
+    /// Ends a fetch.
+    ///
+    /// - Returns: The number of steps that the fetch took.
     func endFetch() -> Int {
         isFetching = false
         if !isKept { clear() }
@@ -286,7 +296,8 @@ final class FetchSession: @unchecked Sendable {
 
     // MARK: Ending
 
-    /// Withdraws its watches: at once, or after the fetch in progress, which may still set some.
+    /// Cancels the session's watches, either at once or after the fetch in progress, which may
+    /// still set some.
     func close() {
         isKept = false
         if !isFetching { clear() }

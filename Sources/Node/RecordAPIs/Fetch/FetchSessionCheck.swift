@@ -2,7 +2,7 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Compares what a fetch session skips with a full read; only simulations ask for it.
+/// Compares the reads that a fetch session skips with a full read; used only in simulations.
 enum FetchSessionCheck {
     /// Call it once the fetch has begun; the fetch does not wait for the reads.
     static func start(

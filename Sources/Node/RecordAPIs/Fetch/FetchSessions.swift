@@ -6,19 +6,19 @@ import Partitions
 import Platform
 import Synchronization
 
-/// What one fetch asks for, after its session is taken into account.
+/// The partitions and options of one fetch, after its session is applied.
 struct FetchPlan: Sendable {
     let session: FetchSession
     /// 0 for a fetch without a session.
     var sessionID: Int32 = 0
-    /// Answer only what is new.
+    /// Whether the response includes only the partitions that have changed.
     var isIncremental = false
 }
 
 /// The incremental fetch sessions of one event loop (KIP-227).
 ///
-/// A session belongs to the connection that opened it; a client that comes back over another is
-/// told that the session is gone and opens a new one, as the protocol provides.
+/// A session belongs to the connection that opened it. A client that reconnects gets an error for
+/// its session and opens a new one, as the protocol provides.
 package actor FetchSessions: LoopActor {
     package nonisolated let loop: EventLoop
 
@@ -32,12 +32,13 @@ package actor FetchSessions: LoopActor {
     private let capacity: Int
     private var sessions: [Int32: FetchSession] = [:]
     private var generator: SeededGenerator
-    /// A session unused for so long gives way to a new one when there is no room.
+    /// When the cache is full, a session that was unused for this long is evicted for a new one.
     private static let evictableAfter = Int64.seconds(120)
-    /// Of all sessions; whoever comes then names all it reads in each request.
+    /// The limit on partitions in all sessions; beyond it, clients send full requests without a
+    /// session.
     private let maxPartitions: Int
     private static let bytesPerPartition = 256
-    /// No topic has a longer name; a session does not keep one.
+    /// No topic has a longer name, so a session never stores one.
     private static let longestName = 249
     private var partitionCount = 0
 
@@ -89,7 +90,7 @@ package actor FetchSessions: LoopActor {
         session.forget(request.forgottenTopicsData)
         let fits = canKeep(session.size, adding: request)
         partitionCount += session.size
-        // A session ends with its last partition.
+        // A session ends when its last partition is removed.
         guard session.count > 0 else {
             remove(request.sessionId)
             return .plan(planInFull(in: spare))
@@ -108,7 +109,7 @@ package actor FetchSessions: LoopActor {
             }
     }
 
-    /// Has the session end with the connection: a client that comes back opens another.
+    /// Ties the session to the connection; a client that reconnects opens another.
     nonisolated func keep(_ id: Int32, for client: ClientConnection) {
         let inbox = client.state(FetchInbox.self)
         let earlier = inbox.session.exchange(id, ordering: .relaxed)
@@ -121,7 +122,7 @@ package actor FetchSessions: LoopActor {
         }
     }
 
-    /// The new session's id, or 0 when there is no room for one.
+    /// Adds a session and returns its id, or 0 if the cache is full.
     private func add(_ session: FetchSession) -> Int32 {
         if sessions.count >= capacity {
             guard

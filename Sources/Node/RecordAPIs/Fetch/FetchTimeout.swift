@@ -1,14 +1,14 @@
 import NodeCore
 import Platform
 
-/// Fires a signal at the deadline of a wait, with one timer for many waits in a row.
+/// Fires a signal at the deadline of a wait, with one timer for many consecutive waits.
 ///
-/// Records end most waits early. The timer is then left running, and when it is due it is set again
-/// for the wait in progress. Confined to its loop.
+/// Records end most waits early. The timer then keeps running, and when it fires it is set again
+/// for the current wait. Confined to its loop.
 final class FetchTimeout {
     private let loop: EventLoop
     private let signal: Signal
-    /// Of the wait in progress, in nanoseconds of the loop's monotonic clock.
+    /// The deadline of the current wait, in nanoseconds of the loop's monotonic clock.
     private var deadline: Int64?
     private var scheduled: (timer: LoopTimer, due: Int64)?
 

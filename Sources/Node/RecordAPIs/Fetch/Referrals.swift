@@ -1,17 +1,20 @@
 import Platform
 
-/// Followers that the consumers of one connection were sent to (KIP-392).
+/// The followers to which the consumers of one connection were referred (KIP-392).
 ///
-/// A follower may lack what the leader has: its log may begin later, or a segment of it be damaged. Who
-/// asks the leader for the same offset again got nothing there, and is served here for a while.
+/// A follower may lack records that the leader has: its log may start later, or a segment may be
+/// damaged. A consumer that asks the leader for the same offset again got nothing from the
+/// follower, so the leader serves it for a while.
 struct Referrals {
     private struct Referral {
         let offset: Int64
         let at: Int64
         var staysUntil = Int64.min
     }
-    /// Nanoseconds within which the same question means that: more than the five minutes for which
-    /// librdkafka may stay with a follower that has nothing for it.
+    /// The time within which a repeated offset means that the referral failed.
+    ///
+    /// It exceeds the five minutes for which librdkafka may stay with a follower that has no
+    /// records for it.
     static let memory = Int64.seconds(360)
     static let stay = Int64.seconds(300)
     private static let most = 10_000
@@ -28,7 +31,7 @@ struct Referrals {
         return false
     }
 
-    /// A consumer was sent to a follower for an offset.
+    /// Records that a consumer was referred to a follower for an offset.
     mutating func refer(_ groupID: UInt64, at offset: Int64, now: Int64) {
         if referrals.count >= Self.most { referrals = [:] }
         referrals[groupID] = Referral(offset: offset, at: now)

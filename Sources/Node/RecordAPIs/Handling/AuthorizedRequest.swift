@@ -2,19 +2,19 @@ import KafkaMessages
 import KafkaServer
 import NodeCore
 
-/// A request that declares which permissions it needs; no other can have a handler.
+/// A request that declares which permissions it needs; only such requests can have a handler.
 ///
-/// The declarations are beside the handlers, and follow Kafka's API by API.
+/// The declarations are next to the handlers, and match Kafka's for each API.
 package protocol AuthorizedRequest: KafkaRequest {
     /// Runs before the handler, for a client that is subject to ACLs.
     func authorize(_ access: Access, version: Int16) -> Authorization<Self>
-    /// What audits the handler's response; only an ``AdministrativeRequest`` has it.
+    /// The closure that audits the handler's response; only an ``AdministrativeRequest`` has one.
     func auditor(_ access: Access) -> Authorization<Self>.Amendment?
 }
 
 /// A request that changes the cluster; its changes go to the audit log.
 package protocol AdministrativeRequest: AuthorizedRequest {
-    /// What was attempted, with the outcomes in the handler's response.
+    /// The attempted changes, with their outcomes from the handler's response.
     func changes(_ response: Response) -> [AdministrativeChange]
 }
 
@@ -25,29 +25,29 @@ extension AdministrativeRequest {
     }
 }
 
-/// What becomes of a request before its handler sees it.
+/// The authorization decision on a request, made before its handler runs.
 package enum Authorization<Request: KafkaRequest> {
     package typealias Amendment = @Sendable (inout Request.Response) -> Void
 
     case allowed
-    /// The handler checks each item through ``RequestContext/access``, because which resources
-    /// they are shows only while it runs.
+    /// The handler checks each item through ``RequestContext/access``, because the resources are
+    /// known only while it runs.
     case checkedByHandler
-    /// Answered without the handler.
+    /// This response is sent, and the handler does not run.
     case refused(Request.Response)
     /// The connection is closed, for a request that has no response.
     case disconnected(ConnectionEnd)
-    /// The handler gets this request instead, and its response is amended: with the refused items,
-    /// or by taking out what the client may not see.
+    /// The handler gets this reduced request, and its response is amended to add the refused items
+    /// or remove what the client may not see.
     case restricted(Request, Amendment)
 }
 
 extension AuthorizedRequest {
     package func auditor(_ access: Access) -> Authorization<Self>.Amendment? { nil }
 
-    /// The request for the handler; `nil` if it is answered already.
+    /// Returns the request for the handler; `nil` if it has been refused.
     ///
-    /// The one place where requests are authorized and their changes audited.
+    /// This is the only place where requests are authorized and their changes audited.
     package func admit(_ context: RequestContext, _ reply: inout HandlerResponse<Self>) -> Self? {
         let access = context.access
         guard access.isAudited else { return self }
@@ -68,7 +68,7 @@ extension AuthorizedRequest {
         return nil
     }
 
-    /// Allows the whole request, or answers it with what `refuse` makes of an empty response.
+    /// Allows the whole request, or refuses it with an empty response that `refuse` fills in.
     package func require(
         _ denial: Denial?,
         _ empty: @autoclosure () -> Response,
@@ -80,7 +80,8 @@ extension AuthorizedRequest {
         return .refused(response)
     }
 
-    /// Takes out the items for which `refusal` has a result, and appends those to the response.
+    /// Removes the items for which `refusal` returns a result, and appends those results to the
+    /// response.
     ///
     /// The handler does not run if no item is left. With `name`, a repeated item is refused once.
     package func restrict<Item, Result: Sendable>(

@@ -4,12 +4,14 @@ import KafkaServer
 import Platform
 import Security
 
-/// Where the clients of one listener reach the brokers: each at its listener of the same name.
+/// The addresses at which one listener's clients reach the brokers: each broker's listener of the
+/// same name.
 ///
-/// To them a broker without that listener is offline, as in Kafka.
+/// To these clients a broker without that listener is offline, as in Kafka.
 package struct ClientAddresses: Sendable {
     package let image: MetadataImage
-    /// The registered brokers that lack the listener; none, unless one is being added or removed.
+    /// The registered brokers that lack the listener; empty unless a listener is being added or
+    /// removed.
     package let unreachable: [Int32]
     private let nodeID: Int32
     private let listener: ListenerSettings
@@ -24,7 +26,8 @@ package struct ClientAddresses: Sendable {
         }
     }
 
-    /// This node knows its own address also at feature level 1, where the metadata does not.
+    /// A broker's address; this node knows its own even at feature level 1, where the metadata
+    /// lacks it.
     package func address(of id: Int32) -> BrokerEndpoint? {
         id == nodeID
             ? BrokerEndpoint(listener.advertisedAddress)

@@ -6,15 +6,15 @@ import NodeCore
 package enum LevelStatus: Sendable {
     case reached
     case notReached
-    /// This node's image may lag, and the metadata's leader has not confirmed it.
+    /// This node's image may lag, and the metadata leader has not confirmed it.
     case unknown
 }
 
-/// For the APIs that need a feature level.
+/// Checks the feature level for the APIs that need one.
 package struct FeatureLevels: Sendable {
     package let published: PublishedImage
     package let metadata: MetadataService
-    /// The highest that this node accepts.
+    /// The highest level that this node supports.
     package let supported: FeatureLevel
 
     package init(published: PublishedImage, metadata: MetadataService, supported: FeatureLevel) {
@@ -23,14 +23,16 @@ package struct FeatureLevels: Sendable {
         self.supported = supported
     }
 
-    /// What this node knows without asking another.
+    /// The status according to this node's image alone.
     package func localStatus(of level: FeatureLevel) -> LevelStatus {
         if published.current.featureLevel >= level { return .reached }
         return supported >= level ? .unknown : .notReached
     }
 
-    /// Asks the metadata's leader before it answers no: clients give up on a refusal, and this
-    /// node's image may lag behind the one that let them begin.
+    /// Asks the metadata leader before reporting that a level is not reached.
+    ///
+    /// Clients give up on a refusal, and this node's image may lag behind the one that let them
+    /// start.
     package func status(of level: FeatureLevel) async -> LevelStatus {
         let local = localStatus(of: level)
         guard local == .unknown else { return local }

@@ -1,16 +1,16 @@
 import KafkaMessages
 import KafkaServer
 
-/// Where the answer to a request goes.
+/// The destination of a handler's response.
 package struct HandlerResponse<Request: KafkaRequest>: Sendable {
     package let pending: PendingResponse
     package let version: Int16
     package let correlationID: Int32
     package let maxResponseBytes: Int
-    /// Audits the response, or completes it with what was not authorized.
+    /// Audits the response, or adds the items that were not authorized.
     var amendment: Authorization<Request>.Amendment?
 
-    /// `nil` when nothing is to be answered.
+    /// Sends the response; `nil` if the request gets none.
     package func give(_ response: Request.Response?) {
         var response = response
         if let amendment {
@@ -36,6 +36,6 @@ package struct HandlerResponse<Request: KafkaRequest>: Sendable {
         )
     }
 
-    /// The peer can be told of a failure in no other way than the end of its connection.
+    /// Closes the connection, for a failure that cannot be reported in any other way.
     package func close(_ end: ConnectionEnd) { pending.end(.close(end.reason)) }
 }

@@ -2,9 +2,10 @@ import ClusterMetadata
 import KafkaMessages
 import NodeCore
 
-/// What a client that came to the wrong node is told, so that it need not ask again (KIP-951).
+/// The leader information for a client that asked the wrong node, which saves it a metadata request
+/// (KIP-951).
 package enum LeaderHints {
-    /// Where the brokers that lead are, each once; `addresses` is looked at only if there are any.
+    /// The endpoints of the leaders, each once; `addresses` is evaluated only if there are any.
     package static func endpoints<Outcome, Endpoint: LeaderEndpoint>(
         at addresses: @autoclosure () -> ClientAddresses?,
         among outcomes: some Sequence<Outcome>,
@@ -28,7 +29,7 @@ package enum LeaderHints {
     }
 }
 
-/// What produce and fetch tell of a broker that leads.
+/// A leader's endpoint in a produce or fetch response.
 package protocol LeaderEndpoint {
     init()
     var nodeId: Int32 { get set }

@@ -4,42 +4,44 @@ import KafkaServer
 import NodeCore
 import Platform
 
-/// The work of one API.
+/// The handler of one API.
 package protocol RequestHandler: Sendable {
     associatedtype Request: AuthorizedRequest
-    /// The versions that work, which is what ApiVersions advertises.
+    /// The supported versions, which ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
-    /// `nil` when nothing is to be answered.
+    /// Returns the response; `nil` if the request gets none.
     ///
-    /// - Throws: ``ConnectionEnd`` when the peer can be told of a failure in no other way.
+    /// - Throws: ``ConnectionEnd`` for a failure that can be reported only by closing the
+    ///   connection.
     func handle(
         _ request: Request,
         _ context: RequestContext
     ) async throws(ConnectionEnd) -> Request.Response?
 }
 
-/// The work of an API that gives its answer itself: to spare a task per request, or to act after it.
+/// A handler that sends its response itself, to save a task per request or to act after responding.
 package protocol CallbackHandler: Sendable {
     associatedtype Request: AuthorizedRequest
-    /// The versions that work, which is what ApiVersions advertises.
+    /// The supported versions, which ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
-    /// Gives its answer once, on the connection's loop, on which it is called; maybe at once.
+    /// Called on the connection's loop; it must respond exactly once on that loop, possibly at
+    /// once.
     func begin(_ request: Request, _ context: RequestContext, _ response: HandlerResponse<Request>)
 }
 
-/// Why a connection is to be closed in place of an answer.
+/// The reason for closing a connection instead of responding.
 package struct ConnectionEnd: Error {
     let reason: String
 
     package init(reason: String) { self.reason = reason }
 
-    /// A produce with acks=0 learns of a refusal in no other way.
+    /// Closing the connection is the only way to report a refusal to a produce with acks=0.
     static let refusedWithoutResponse = ConnectionEnd(
         reason: "a produce with acks=0 is not authorized, or names an unknown topic id"
     )
 }
 
-// In the module of the produce and fetch handlers, so that these are specialized for them.
+// This is in the module of the produce and fetch handlers, so that it is specialized for them.
 extension AnyRequestHandler {
     package init<H: RequestHandler>(_ handler: H) {
         self.init(H.versions) { (request: H.Request, context, response) in
@@ -59,7 +61,7 @@ extension AnyRequestHandler {
         }
     }
 
-    /// `begin` gets only what the request's declaration admits.
+    /// `begin` receives only the part of a request that is authorized.
     package init<R: AuthorizedRequest>(
         _ versions: ClosedRange<Int16>,
         _ begin: @escaping @Sendable (R, RequestContext, HandlerResponse<R>) -> Void

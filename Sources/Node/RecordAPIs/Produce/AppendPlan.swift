@@ -9,9 +9,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Splits a produce into calls to the shards of this node and to other leaders, and gathers the results.
+/// Splits a produce into calls to the shards of this node and to other leaders, and gathers the
+/// results.
 ///
-/// Confined to the loop it was made on. It serves one produce after another; see ``AppendPlanPool``.
+/// Confined to the loop that created it. It serves one produce after another; see
+/// ``AppendPlanPool``.
 final class AppendPlan: WaitingRequest, @unchecked Sendable {
     // Unchecked: confined to its loop.
     private enum Destination: Equatable {
@@ -22,22 +24,23 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     /// The batches that go to one destination together.
     private struct Call {
         let destination: Destination
-        /// For a shard, with its checked batches, until it starts; other nodes check for themselves.
+        /// The call to a local shard with its validated batches, until it starts; other nodes
+        /// validate batches themselves.
         var local: AppendCall?
-        /// What it carries to another node.
+        /// The bytes that the call carries to another node.
         var bytes = 0
     }
 
-    /// What all batches of a request have in common.
+    /// The properties that all batches of a request share.
     private struct Scope {
         let batches: Int
         let bytes: Int
-        /// It has a transactional id, and this node may be behind on the feature level.
+        /// Whether the request has a transactional id while this node may lag on the feature level.
         let isLevelUnknown: Bool
     }
 
     private enum Route {
-        /// The place in `calls`.
+        /// The index in `calls`.
         case call(Int)
         case refused(AppendResult)
     }
@@ -45,7 +48,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     private struct Target {
         let topic: Int
         let partition: Int
-        /// The place in `calls`; `nil` for a batch that is refused here.
+        /// The index in `calls`; `nil` for a batch that is refused here.
         var call: Int?
         var result = AppendResult(error: .unknownServerError)
     }
@@ -53,7 +56,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     /// In versions that name topics by id, their names are filled in.
     private(set) var request = ProduceRequest()
     private var version: Int16 = 0
-    /// What the ``ProduceGate`` decided.
+    /// The decision of the ``ProduceGate``.
     private var isAdmitted = true
     private let loop: EventLoop
     private let cache: MetadataCache
@@ -65,11 +68,11 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     /// In the order of their first targets.
     private var calls: [Call] = []
     private var finishedCalls: [AppendCall] = []
-    /// Kept for its arrays.
+    /// Kept so that the next response reuses its arrays.
     private var lastResponse = ProduceResponse()
     /// `nil` without a transactional id, and below the feature level that has transactions.
     private var transaction: ProducedTransaction?
-    /// The calls in flight, and one while they are started.
+    /// The number of calls in flight, plus one while they are being started.
     private var pendingCalls = 0
     /// See ``OpenProduces``.
     private var generation = 0
@@ -80,10 +83,10 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         loopCount = cache.shards.count
     }
 
-    /// Hands the batches over, in one call a shard, and responds when all have answered.
+    /// Hands the batches over, in one call per shard, and responds when all calls have completed.
     ///
     /// Each shard gets them before those of the connection's next request. The sender gets its
-    /// response on this plan's loop, maybe at once.
+    /// response on this plan's loop, possibly at once.
     func start(
         _ request: ProduceRequest,
         version: Int16,
@@ -108,7 +111,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         endCall()
     }
 
-    /// The partitions that its arrays have space for.
+    /// The number of partitions that the plan's arrays have capacity for.
     var capacity: Int { targets.capacity }
 
     private var proxy: ProduceProxy? {
@@ -118,7 +121,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     // MARK: Destinations
 
-    /// Checks every batch; what is wrong with one partition does not stop the others.
+    /// Checks every batch; an error in one partition does not affect the others.
     private func prepare(_ levels: FeatureLevels) {
         var (count, bytes) = (0, 0)
         for topic in request.topicData {
@@ -180,7 +183,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         }
         let batch: RecordBatch
         do {
-            // As long as it is in memory it keeps the whole request there.
+            // Copy a small batch, which would otherwise keep the whole request in memory.
             let own = records.count < scope.bytes / 4 ? records.copied() : records
             batch = try RecordBatch.validated(own, allowsTransactional: transaction != nil)
         } catch .transactional where scope.isLevelUnknown {
@@ -224,7 +227,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         return topic
     }
 
-    /// Unchecked, for a look at its header.
+    /// The first batch, without validation, for reading its header.
     private static func firstBatch(of records: ByteRope?) -> RecordBatch? {
         records?.joined().flatMap { try? RecordBatch.framed($0) }
     }
@@ -233,7 +236,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         calls.indices.last { calls[$0].destination == destination }
     }
 
-    /// A shard gets one call, whose tag is its place in `calls`.
+    /// The single call to a shard, whose tag is its index in `calls`.
     private func call(toLoop index: Int, in scope: Scope) -> AppendCall {
         if let place = lastCall(to: .loop(index)), let known = calls[place].local { return known }
         let local = finishedCalls.popLast() ?? AppendCall(from: loop, to: cache.shards[index])
@@ -243,7 +246,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         return local
     }
 
-    /// Another node gets one or several: small batches share a call.
+    /// Picks a call to another node; a node may get several calls, and small batches share one.
     private func call(to node: Int32, adding bytes: Int, upTo limit: Int) -> Int {
         if let last = lastCall(to: .node(node)), bytes == 0 || calls[last].bytes + bytes <= limit {
             calls[last].bytes += bytes
@@ -289,7 +292,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     private func forward(_ callID: Int, to node: Int32, _ proxy: ProduceProxy) {
         let passed = forwardedRequest(callID)
-        // The version tells the leader how to verify, and which errors the client knows.
+        // The version determines how the leader verifies, and which errors the client knows.
         let version =
             transaction == nil
             ? ForwardedProduce.version : min(version, ForwardedProduce.newestVersion)
@@ -305,7 +308,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         var passed = ProduceRequest()
         passed.transactionalId = transaction?.context.id
         passed.acks = request.acks
-        // An answer may be lost without anybody noticing, and would be waited for.
+        // Cap the timeout, because a response can be lost unnoticed and would be awaited forever.
         passed.timeoutMs = min(request.effectiveTimeoutMs, 60_000)
         var topic: Int?
         for index in targets.indices where targets[index].call == callID {
@@ -349,7 +352,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     // MARK: Response
 
-    /// Responds to a client of whose batches some have failed.
+    /// Responds to a client after some of its batches have failed.
     func earlierRequestsEnded() {
         if case .client(let client, _) = sender {
             let refused = client.state(RefusedBatches.self)
@@ -367,14 +370,14 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         respond()
     }
 
-    /// Ends the produce, and leaves the plan to a later one.
+    /// Ends the produce, and returns the plan to the pool.
     private func respond() {
         guard let sender = sender.take(), let handler = handler.take() else {
             preconditionFailure("a produce is answered twice")
         }
         handler.barrier.produces[loop.index].end(generation)
         sender.respond(to: self, in: cache)
-        // The client chooses the length of a name, and errors may quote it.
+        // Do not pool a plan with errors: they may quote a name whose length the client chooses.
         guard request.topicData.count <= AppendPlanPool.maxTopics, !hasResult({ $0 != .none })
         else {
             return
@@ -386,7 +389,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         handler.pools[loop.index].add(self)
     }
 
-    /// What went wrong first, in words.
+    /// A description of the first failure.
     var firstFailure: String? {
         guard let target = targets.first(where: { $0.result.error != .none }) else { return nil }
         let topic = request.topicData[target.topic]
@@ -394,7 +397,8 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         return "a produce with acks=0 to \(topic.name)-\(partition) failed: \(target.result.error)"
     }
 
-    /// Without `addresses` for a node that forwarded it: that one knows its client's listener.
+    /// Builds the response; `addresses` is `nil` for a forwarding node, which knows its client's
+    /// listener itself.
     func response(_ addresses: @autoclosure () -> ClientAddresses?) -> ProduceResponse {
         let count = request.topicData.count
         if lastResponse.responses.count != count {
@@ -410,7 +414,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
             let parts = request.topicData[topic].partitionData
             responses.reserveCapacity(parts.count)
             for place in parts.indices {
-                // Filled in place: a finished one would be copied.
+                // Fill it in place, because appending a finished one would copy it.
                 responses.append(.init())
                 responses[place].index = parts[place].index
                 responses[place].describe(targets[next].result, &recordErrors)
@@ -442,7 +446,7 @@ extension ProduceResponse.PartitionProduceResponse {
 }
 
 extension AppendPlan {
-    /// What became of what was passed on, in its order.
+    /// The results of the forwarded batches, in their order.
     private static func results(
         _ outcome: ProduceProxy.Outcome,
         _ request: ProduceRequest

@@ -1,11 +1,12 @@
 /// The finished plans of one event loop, which later produces reuse with their arrays and calls.
 final class AppendPlanPool: @unchecked Sendable {
     // Unchecked: confined to its loop.
-    /// Partitions that all its plans have space for together; this bounds the pool's memory.
+    /// The total partition capacity of all pooled plans, which bounds the pool's memory.
     private static let capacity = 4096
-    /// A plan counts as at least so many partitions.
+    /// A plan counts as at least this many partitions.
     private static let leastWeight = 16
-    /// A plan for more topics is not kept: each topic's part of the response keeps its own space.
+    /// A plan for more topics is not pooled, because each topic's part of the response keeps its
+    /// own capacity.
     static let maxTopics = 8
 
     private var plans: [AppendPlan] = []

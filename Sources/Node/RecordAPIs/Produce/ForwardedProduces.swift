@@ -5,11 +5,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Appends what other nodes pass on to this one.
+/// Appends the produces that other nodes forward to this one.
 ///
-/// As on a connection, what came first is appended first, also while the write-ahead log has no room
-/// and everybody waits. For memory nobody waits here: what would free it may be a request of the node
-/// that asks, which waits for this one.
+/// As on a connection, produces are appended in arrival order, even while they all wait for WAL
+/// space. None waits for memory here, because that memory may be held by a request of the calling
+/// node, which waits for this one.
 package actor ForwardedProduces: LoopActor, NodeCallHandler {
     package static let operations: [NodeOperation] = [.forwardProduce]
 
@@ -26,7 +26,7 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
     private let accessControl: AccessControl
     private let gate: ProduceGate
     private let budget: MemoryBudget
-    /// What waits for the gate, in its order; the first is being admitted.
+    /// The produces that wait for the gate, in order; the first is being admitted.
     private var line = Queue<(entry: Entry, arrival: Int64)>()
 
     package init(
@@ -56,12 +56,12 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         var response = await withUnsafeContinuation {
             submit(Entry(request: request, version: version, bytes: payload.count, sender: $0))
         }
-        // The node that asks matches the topics by their position.
+        // The forwarding node matches the topics by position.
         for (index, refusal) in refusals { response.responses.insert(refusal, at: index) }
         return try? ForwardedProduce.encode(response)
     }
 
-    /// Takes out the topics that the client may not write to, and returns their responses.
+    /// Removes the topics that the client may not write to, and returns their responses.
     private func takeRefused(
         from request: inout ProduceRequest,
         version: Int16,
@@ -72,7 +72,7 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         var refusals: [(index: Int, response: ProduceResponse.TopicProduceResponse)] = []
         let topics = request.topicData
         var single = request
-        // A node gets a response whatever its client waits for.
+        // The forwarding node gets a response whatever its client's `acks` is.
         single.acks = 1
         request.topicData = []
         for (index, topic) in topics.enumerated() {
@@ -93,7 +93,7 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         if isFirst { Task(executorPreference: loop) { await self.admitLine() } }
     }
 
-    /// An entry leaves the line in the step that appends it, so no later one gets ahead.
+    /// An entry leaves the queue in the step that appends it, so no later entry overtakes it.
     private func admitLine() async {
         while let (entry, arrival) = line.first {
             let isAdmitted = await gate.admit(

@@ -8,7 +8,7 @@ import Security
 import Platform
 #endif
 
-/// Write on each topic, and on the transactional id for transactional batches.
+/// Requires Write on each topic, and on the transactional id for transactional batches.
 extension ProduceRequest: AuthorizedRequest {
     private typealias Refused = ProduceResponse.TopicProduceResponse
 
@@ -23,7 +23,8 @@ extension ProduceRequest: AuthorizedRequest {
             outcome = .refused(response)
         } else {
             outcome = restrict(\.topicData, ProduceResponse(), results: \.responses) { topic in
-                // An id that is unknown now must not reach the handler, which might know it.
+                // An unknown id must not reach the handler, which might find the topic without an
+                // ACL check.
                 guard let name = version >= 13 ? access.topicName(of: topic.topicId) : topic.name
                 else { return Self.refusal(of: topic, .unknownTopicId) }
                 return access.denial(of: .write, on: .topic(name))

@@ -6,23 +6,25 @@ import NodeCore
 import Platform
 import Security
 
-/// Produce: appends batches, and answers when what `acks` asks for has happened.
+/// Produce: appends batches, and responds when they are as durable as `acks` requires.
 ///
-/// acks=1 is answered once the batches are durable on this node, acks=all once they are on a majority:
-/// on a group of one voter the two are the same moment. acks=0 is over when acks=1 is, or its sender
-/// would outrun the disk, and is answered with nothing; or with the end of the connection when a batch
-/// could not be appended or may be lost: nothing else tells the producer to look for another leader.
+/// acks=1 is acknowledged once the batches are durable on this node, and acks=all once they are
+/// durable on a majority. With a single voter the two are the same moment. acks=0 completes at the
+/// same point as acks=1, so that its sender cannot outrun the disk, but gets no response. If one of
+/// its batches could not be appended or may be lost, the connection is closed, since nothing else
+/// makes the producer look for another leader.
 ///
-/// What another node leads is refused, or passed on to that node where there is a ``ProduceProxy``.
+/// Batches for a partition that another node leads are refused, or forwarded to that node if there
+/// is a ``ProduceProxy``.
 package final class ProduceHandler: CallbackHandler {
     package static let versions: ClosedRange<Int16> = 3...13
 
     let cache: MetadataCache
     let levels: FeatureLevels
-    /// `nil` if clients are to go to the leaders themselves.
+    /// `nil` if clients must connect to the leaders themselves.
     let proxy: ProduceProxy?
     let barrier: WriteBarrier
-    /// By the index of their loop.
+    /// One pool per loop, by loop index.
     let pools: [AppendPlanPool]
 
     package init(
@@ -60,9 +62,9 @@ package final class ProduceHandler: CallbackHandler {
         )
     }
 
-    /// Appends what another node passes on, and tells it what came of it whatever `acks` says.
+    /// Appends a produce that another node forwarded, and returns the results whatever `acks` is.
     ///
-    /// `loop` is the one it is called on.
+    /// `loop` is the loop on which this is called.
     func appendForwarded(
         _ request: ProduceRequest,
         version: Int16,
@@ -80,10 +82,10 @@ package final class ProduceHandler: CallbackHandler {
     }
 }
 
-/// Who sent a produce, and waits for its response.
+/// The sender of a produce, which waits for its response.
 enum ProduceSender {
     case client(ClientConnection, HandlerResponse<ProduceRequest>)
-    /// A node that passed it on; it is not passed on again.
+    /// A node that forwarded the produce, which is not forwarded again.
     case node(UnsafeContinuation<ProduceResponse, Never>)
 
     var identity: ClientIdentity? {
@@ -109,7 +111,7 @@ enum ProduceSender {
 }
 
 extension ProduceResponse {
-    /// Before version 4 clients do not know the error of a disk.
+    /// Replaces storage errors, which clients do not know before version 4.
     fileprivate mutating func translateErrors() {
         for topic in responses.indices {
             for place in responses[topic].partitionResponses.indices {
@@ -120,7 +122,7 @@ extension ProduceResponse {
 }
 
 extension Int16 {
-    /// Has clients that do not know the error of a disk look for another leader.
+    /// Replaces a storage error with one that makes older clients look for another leader.
     mutating func hideStorageError() {
         if self == ErrorCode.kafkaStorageError.rawValue {
             self = ErrorCode.notLeaderOrFollower.rawValue

@@ -6,24 +6,25 @@ import Partitions
 import Platform
 import RaftRuntime
 
-/// Passes produces on to the nodes that lead their partitions, for clients that cannot reach those.
+/// Forwards produces to the nodes that lead their partitions, for clients that cannot reach those
+/// nodes.
 ///
-/// | what was passed on ends | when |
+/// | result | when |
 /// |---|---|
-/// | with the leader's own answer | it answers |
-/// | `NOT_LEADER_OR_FOLLOWER` | it is not heard of, or does not take it: nothing was appended |
-/// | `MESSAGE_TOO_LARGE` | it is too long for a call: nothing was appended |
-/// | `REQUEST_TIMED_OUT` | no answer came in time, or none can come: appended or not |
+/// | the leader's own response | the leader responds |
+/// | `NOT_LEADER_OR_FOLLOWER` | the leader sends no heartbeats, or refuses the call: nothing was appended |
+/// | `MESSAGE_TOO_LARGE` | the produce is too large for a call: nothing was appended |
+/// | `REQUEST_TIMED_OUT` | no response came in time, or none can come: it may have been appended |
 ///
-/// To each node only so many calls and bytes are under way; what comes on top waits in its order,
-/// and its client sends no more than it does without answers. A node that was asked appends or
-/// refuses, and never passes on.
+/// The calls and bytes in flight to each node are limited. Further produces wait in order, and
+/// their clients send no more than they do without responses. The receiving node appends or refuses
+/// a produce, and never forwards it again.
 package actor ProduceProxy: LoopActor {
     package struct Limits: Sendable {
-        /// Of all calls that a node serves another at once, half.
+        /// Half of the calls that a node serves concurrently for another node.
         var calls = 128
         var bytes = 8 << 20
-        /// Of one call, and so of a batch that is passed on.
+        /// The size limit of one call, and thus of a forwarded batch.
         var callBytes = 8 << 20
     }
 
@@ -32,8 +33,8 @@ package actor ProduceProxy: LoopActor {
         case failed(ErrorCode, String)
     }
 
-    /// How much longer than its client an answer is waited for: the leader may be about to say that
-    /// the time is over.
+    /// The extra time to wait beyond the client's timeout, since the leader may be about to report
+    /// a timeout itself.
     private static let grace = Int64.milliseconds(250)
 
     nonisolated let limits: Limits
@@ -44,7 +45,7 @@ package actor ProduceProxy: LoopActor {
     private let metrics: ProxyMetrics
     private var lanes: [Int32: Lane] = [:]
 
-    /// Calls are made on `loop`; `hears` tells whether a node is heard of.
+    /// Calls are made on `loop`; the closure returns whether a node is sending heartbeats.
     package init(
         loop: EventLoop,
         calls: any NodeCalls,
@@ -59,9 +60,9 @@ package actor ProduceProxy: LoopActor {
         self.hears = hears
     }
 
-    /// Has another node append what is asked for, within the time the request gives.
+    /// Forwards a produce to another node, and waits at most the request's timeout.
     ///
-    /// What is passed to one node from one loop arrives there in its order.
+    /// Produces from one loop to one node arrive in order.
     nonisolated func pass(
         _ request: ProduceRequest,
         version: Int16 = ForwardedProduce.version,
@@ -102,7 +103,7 @@ package actor ProduceProxy: LoopActor {
         }
     }
 
-    /// Sends what waits, as far as there is room for it.
+    /// Sends waiting produces, as far as the limits allow.
     private func send(in lane: Lane, to node: Int32) {
         while let entry = lane.takeNext(within: limits) {
             // Calls keep their order because a loop runs jobs in order, and each passes the same
@@ -157,7 +158,7 @@ package actor ProduceProxy: LoopActor {
     }
 }
 
-/// What is under way to one node, and what waits to be.
+/// The produces that are in flight to one node, and those that wait.
 ///
 /// Confined to the loop of its owner.
 private final class Lane {
@@ -170,7 +171,7 @@ private final class Lane {
 
         let payload: ByteRope
         let deadline: Int64
-        /// Ends it if it waits for too long.
+        /// Fails the entry if it waits for too long.
         var timer: LoopTimer?
         private(set) var state = State.waiting
         private let asking: UnsafeContinuation<ProduceProxy.Outcome, Never>
@@ -202,7 +203,7 @@ private final class Lane {
     private var calls = 0
     private var bytes = 0
 
-    /// A single call has room however large it is.
+    /// Takes the next entry that fits the limits; a single call is allowed whatever its size.
     func takeNext(within limits: ProduceProxy.Limits) -> Entry? {
         while let next = waiting.first {
             if next.state == .over {
@@ -228,14 +229,15 @@ private final class Lane {
     }
 }
 
-/// A produce on the wire between nodes: the version of Kafka's messages, i16, and the request; the
-/// same for its answer.
+/// The wire format of a forwarded produce and its response: Kafka's message version as i16, then
+/// the message.
 ///
 /// A ``ForwardedClient`` may precede the request.
 enum ForwardedProduce {
-    /// The newest that release 0.1.0 reads.
+    /// The newest version that release 0.1.0 reads.
     static let version: Int16 = 11
-    /// For transactions, and so from feature level 2 on; later versions name topics by id.
+    /// The version for transactions, and so from feature level 2 on; later versions name topics by
+    /// id.
     static let newestVersion = ProducedTransaction.implicitAddVersion
 
     static func encode(
@@ -286,7 +288,7 @@ enum ForwardedProduce {
     }
 }
 
-/// What a node passed on to others.
+/// The metrics of the produces that a node forwards.
 package struct ProxyMetrics: Sendable {
     let requests: Counter
     let bytes: Counter

@@ -17,7 +17,7 @@ struct RecordErrors {
         }
     }
 
-    /// Those that a leader names in its response to a forwarded produce.
+    /// The rejected records in a leader's response to a forwarded produce.
     static func rejectedRecords(
         in response: ProduceResponse.PartitionProduceResponse
     ) -> [RejectedRecord]? {

@@ -8,10 +8,10 @@ import Synchronization
 
 /// The idempotent batches that a connection has refused with a retriable error.
 ///
-/// The batch that was in flight behind one finds a gap in the sequence if the cause has ended
-/// meanwhile, as when this node has just won its election. OUT_OF_ORDER_SEQUENCE_NUMBER would make
-/// librdkafka begin a new epoch, and renumber the unacknowledged batches of all its partitions: those
-/// that are stored already would be stored again. So such a batch gets a retriable error, once.
+/// If the cause has ended meanwhile, as when this node has just won its election, the next batch in
+/// flight finds a gap in the sequence. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka begin a
+/// new epoch and renumber the unacknowledged batches of all its partitions, which would duplicate
+/// those that are already stored. So such a batch gets a retriable error, once.
 final class RefusedBatches: ConnectionState {
     private struct Successor: Hashable {
         /// The topic's id, or the checksum of its name, whose length a client chooses.
@@ -25,7 +25,8 @@ final class RefusedBatches: ConnectionState {
     static let limit = 1_024
     private let successors = Mutex((newer: Set<Successor>(), older: Set<Successor>()))
 
-    /// The result to respond with; a gap must come here after the batches of all earlier requests.
+    /// The result to respond with; a batch with a sequence gap must be reviewed after the batches
+    /// of all earlier requests.
     func review(
         _ result: AppendResult,
         of batch: RecordBatch,
@@ -59,7 +60,7 @@ final class RefusedBatches: ConnectionState {
         return result
     }
 
-    /// Returns whether it was there.
+    /// Removes a successor, and returns whether it was present.
     private func remove(_ successor: Successor) -> Bool {
         successors.withLock {
             let wasOlder = $0.older.remove(successor) != nil
@@ -67,7 +68,7 @@ final class RefusedBatches: ConnectionState {
         }
     }
 
-    /// The id comes first: a request by id has a name only once this node knows the topic.
+    /// Prefers the id, because a request by id has a name only once this node knows the topic.
     private static func key(of topic: ProduceRequest.TopicProduceData) -> KafkaUUID {
         guard topic.topicId == .zero else { return topic.topicId }
         let checksum = ByteSlice(topic.name).withUnsafeBytes { CRC32C.checksum($0) }

@@ -7,17 +7,17 @@ import Partitions
 import Platform
 import Security
 
-/// Tells whether a cut-over's fence has stopped the clients' writes to some topics on this node.
+/// Determines whether a cut-over's fence has stopped clients' writes to some topics on this node.
 ///
-/// The ACLs alone do not show that: a produce from before them may still be on its way to the log,
-/// and super users pass them.
+/// The ACLs alone do not prove that: an earlier produce may still be on its way to the log, and
+/// super users bypass them.
 package final class WriteBarrier: Sendable {
     /// A super user who has produced within this time may do so again.
     private static let superUserTime = Int64.seconds(1)
     private static let timeout = Int64.milliseconds(250)
 
     private let cache: MetadataCache
-    /// By the index of their loop.
+    /// One counter per loop, by loop index.
     let produces: [OpenProduces]
 
     package init(cache: MetadataCache) {
@@ -25,7 +25,8 @@ package final class WriteBarrier: Sendable {
         produces = cache.shards.map { _ in OpenProduces() }
     }
 
-    /// True only if all that this node has taken for the topics is committed, and it takes no more.
+    /// True only if every produce that this node accepted for the topics is committed, and it
+    /// accepts no more.
     package func hasStoppedWriters(of topics: Set<String>, enforcesAcls: Bool) async -> Bool {
         let acls = cache.image.acls
         guard enforcesAcls, topics.allSatisfy({ acls.contains(FenceAcls(topic: $0).denial) }) else {
@@ -58,7 +59,7 @@ package final class WriteBarrier: Sendable {
         }
     }
 
-    /// It polls, so that no produce has to look for a waiter.
+    /// Polls, so that no produce has to check for a waiter.
     private func wait(on shard: isolated PartitionShard, until holds: () -> Bool) async -> Bool {
         let deadline = shard.loop.clock.monotonicNanoseconds + Self.timeout
         while !holds() {
@@ -74,12 +75,12 @@ final class OpenProduces: @unchecked Sendable {
     // Unchecked: confined to its loop.
     private var generation = 0
     private var current = 0
-    /// Those of former generations.
+    /// The number of open produces from earlier generations.
     private(set) var earlier = 0
-    /// When a super user last began one, by the monotonic clock.
+    /// When a super user last began a produce, on the monotonic clock.
     var superUserAt = Int64.min
 
-    /// Returns what ``end(_:)`` takes.
+    /// Counts a produce, and returns the generation to pass to ``end(_:)``.
     func begin() -> Int {
         current += 1
         return generation
