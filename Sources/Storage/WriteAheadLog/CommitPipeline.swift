@@ -1,13 +1,16 @@
 import Platform
 import Synchronization
 
-/// A group that has its place in the log, and is written while later ones get theirs.
+/// A group commit with an assigned position in the log, which is written while later ones are
+/// assigned theirs.
 final class PipelinedCommit: @unchecked Sendable {
     // Unchecked: confined to its worker until it has ended, and then to the pipeline's lock.
     var group: [WALBatch]
     var header: BatchHeader
-    /// A descriptor of its own: the kernel reports a failed write-back once per descriptor, so on a
-    /// shared one the fdatasync of another commit could take this one's error.
+    /// A separate descriptor for this commit.
+    ///
+    /// The kernel reports a failed write-back once per descriptor, so on a shared one another
+    /// commit's fdatasync could consume this commit's error.
     let file: WALFile
     var positions: [[WALPosition]] = []
     var times = CommitTimes()
@@ -19,22 +22,24 @@ final class PipelinedCommit: @unchecked Sendable {
         self.file = file
     }
 
-    /// Which worker and descriptor a batch uses; those in flight have consecutive numbers.
+    /// The index of the worker and descriptor that a batch uses; batches in flight have consecutive
+    /// numbers.
     static func lane(ofBatch number: UInt64) -> Int { Int(number % UInt64(OverlapPolicy.depth)) }
 }
 
-/// What a ``CommitPipeline`` reports, one call at a time.
+/// Receives the events of a ``CommitPipeline``, one call at a time.
 protocol CommitPipelineOwner: AnyObject, Sendable {
-    /// Called in the order of the log. `isLast`: no other commit is in flight.
+    /// Called in log order; `isLast` is true if no other commit is in flight.
     func commitEnded(_ commit: PipelinedCommit, failure: WALError?, isLast: Bool)
     /// A write found the disk full; returns whether to try it again.
     func commitFoundDiskFull() -> Bool
 }
 
-/// The commits in flight, each on a worker of its own; they end in order.
+/// The commits in flight, each on its own worker; they end in order.
 ///
-/// After an error every commit fails that has not been reported, earlier ones too. The write, the
-/// fdatasync and the end of a commit are separate jobs, so that the simulator interleaves them.
+/// After an error, every commit that has not been reported fails, including earlier ones. The
+/// write, the fdatasync and the end of a commit are separate jobs, so that the simulator
+/// interleaves them.
 final class CommitPipeline: Sendable {
     private struct State {
         var commits: [PipelinedCommit] = []
@@ -78,7 +83,7 @@ final class CommitPipeline: Sendable {
             )
         } catch {
             guard error.reason == .noSpace else { return fail(commit, .poisoned(error), owner) }
-            // Later batches have their places, so this one keeps its own.
+            // Later batches already have their positions, so retry this one at the same position.
             guard state.withLock({ $0.failure == nil && owner.commitFoundDiskFull() }) else {
                 return fail(commit, .file(error), owner)
             }

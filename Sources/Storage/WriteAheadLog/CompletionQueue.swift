@@ -3,7 +3,7 @@ import Synchronization
 
 /// The results that wait for one event loop, which gets all of them with one wake-up.
 ///
-/// Its two arrays take turns, so a steady load allocates nothing.
+/// Its two arrays alternate, so a steady load allocates nothing.
 final class CompletionQueue: @unchecked Sendable {
     // Unchecked: `running` is confined to the loop, and `hasNews` to the commit that is ending.
     private struct Item {
@@ -24,7 +24,7 @@ final class CompletionQueue: @unchecked Sendable {
         hasNews = true
     }
 
-    /// Has the loop run the completions that were added, in order.
+    /// Schedules the added completions to run on the loop, in order.
     func deliver() {
         guard hasNews else { return }
         hasNews = false

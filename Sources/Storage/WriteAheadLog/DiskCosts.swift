@@ -1,10 +1,10 @@
-/// What the WAL has measured of its disk.
+/// The WAL's measurements of its disk.
 package struct DiskCosts: Sendable, Equatable {
     /// The time to write a few blocks and sync them, without waiting for anything else.
     ///
     /// A disk with a volatile cache spends it in the fdatasync, and one without in the write.
     package var syncNanoseconds: Int64
-    /// The rate of large writes, without that time; from 1 kB/s to 100 GB/s.
+    /// The rate of large writes, excluding the sync time; from 1 kB/s to 100 GB/s.
     package var bytesPerSecond: Int
 
     /// The defaults are assumed until there is a measurement.
@@ -16,7 +16,8 @@ package struct DiskCosts: Sendable, Equatable {
 
 /// Derives ``DiskCosts`` from the times of group commits, write and fdatasync together.
 struct DiskCostEstimator {
-    /// The sync time is the least of this many small commits: an average would rise with the load.
+    /// The sync time is the minimum over this many small commits, because an average would rise
+    /// with the load.
     static let window = 64
     /// The time of a smaller commit is mostly latency, and that of a larger one mostly bandwidth.
     static let leastBytes = 64 << 10
@@ -30,7 +31,7 @@ struct DiskCostEstimator {
     /// Sums over the large commits, in which each weighs 7/8 of the one after it.
     private var large = (bytes: 0, nanoseconds: 0)
 
-    /// What the next small commit may take; a single slow commit raises it.
+    /// The expected time of the next small commit; a single slow commit raises it.
     var expectedNanoseconds: Int64 { max(average, latest) }
 
     mutating func record(bytes: Int, nanoseconds: Int64) {

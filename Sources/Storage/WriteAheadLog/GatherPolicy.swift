@@ -1,14 +1,14 @@
 /// Decides whether a group commit starts at once or waits for requests that are on their way.
 ///
-/// Producers that wait for their answer come back soon after a group is durable. The policy
-/// remembers how many were seen at work at once: the records of a group and those that came while
-/// it was written. When they were many it expects as many again, and lets the next group wait until
-/// three quarters of them are there; the others keep the processors busy during the fdatasync. One
-/// timeout is enough to forget: the expectation drops to what was there. A lone producer, and
-/// whoever comes after a pause, never waits.
+/// Producers that wait for their response send again soon after a group is durable. The policy
+/// remembers how many were active at once: the records of a group plus those that arrived while it
+/// was written. If they were many, it expects as many again, and the next group waits until three
+/// quarters of them have arrived; the rest keep the processors busy during the fdatasync. After one
+/// timeout, the expectation drops to the number that did arrive. A lone producer never waits, nor
+/// does the first after a pause.
 ///
-/// Producers that send by a timer do not come sooner for an answer, so waiting for them only adds to
-/// their latency. When more than one wait in five times out, the next waits are skipped.
+/// Producers that send on a timer do not send sooner after a response, so waiting for them only
+/// adds to their latency. When more than one wait in five times out, the next waits are skipped.
 struct GatherPolicy {
     enum Decision: Equatable {
         case write
@@ -19,10 +19,10 @@ struct GatherPolicy {
     /// Below this many records there is nothing to gain.
     private static let many = 4
 
-    /// A wait that is long enough earns one credit, and a timeout costs this many.
+    /// A successful wait earns one credit, and a timeout costs this many.
     private static let timeoutCost = 4
     private static let maxCredit = 4 * timeoutCost
-    /// So many waits are skipped once the credit is spent.
+    /// The number of waits that are skipped once the credit is spent.
     static let skippedWaits = 256
 
     private let maxWait: Int64
@@ -45,7 +45,7 @@ struct GatherPolicy {
         expected < Self.many || records >= expected - expected / 4 || bytes >= enoughBytes
     }
 
-    /// What to do with what is pending, not having waited yet.
+    /// Decides whether the pending records, which have not waited yet, are written now.
     mutating func decide(records: Int, bytes: Int, now: Int64) -> Decision {
         if lastCommit == .min || now - lastCommit > 4 * maxWait { expected = 0 }
         if isEnough(records: records, bytes: bytes) { return .write }
@@ -58,14 +58,14 @@ struct GatherPolicy {
         return .wait(nanoseconds: maxWait)
     }
 
-    /// The wait is over and not enough has come.
+    /// Records that a wait timed out before enough records arrived.
     mutating func timedOut(records: Int) {
         expected = records
         credit -= Self.timeoutCost + 1
         if credit < 0 { (credit, skipsLeft) = (Self.timeoutCost, Self.skippedWaits) }
     }
 
-    /// A group of so many records is durable, and so many have come meanwhile.
+    /// Records that a group of `records` is durable, and that `pending` more arrived meanwhile.
     mutating func committed(records: Int, pending: Int, now: Int64) {
         expected = max(expected, records + pending)
         lastCommit = now

@@ -1,9 +1,9 @@
 package import Bytes
 import Platform
 
-/// Reading back what is no longer in memory; blocks, on any worker, while writing goes on.
+/// Reads records back from the files; these calls block, and may run on any worker during writes.
 extension GroupCommitWAL {
-    /// Records further apart are read with reads of their own.
+    /// Records that are further apart are read separately.
     private static let maxGap = 64 << 10
     private static let maxReadBytes = 4 << 20
 
@@ -19,7 +19,7 @@ extension GroupCommitWAL {
         return payloads
     }
 
-    /// The same; after an error `payloads` has those that were read before it.
+    /// Reads into `payloads`, which after an error has the payloads that were read before it.
     package func read(_ positions: [WALPosition], into payloads: inout [ByteSlice]) throws(WALError)
     {
         payloads.reserveCapacity(positions.count)
@@ -39,7 +39,7 @@ extension GroupCommitWAL {
         }
     }
 
-    /// Reads records of one file, in the order they lie there, with one read.
+    /// Reads records of one file, which must be in file order, with one read.
     private func readRun(
         _ run: ArraySlice<WALPosition>,
         into payloads: inout [ByteSlice]
@@ -58,7 +58,8 @@ extension GroupCommitWAL {
         } catch {
             throw .file(error)
         }
-        // A slice keeps the whole block alive, and its holder counts the slice alone.
+        // A slice keeps the whole block alive but is charged only for its own size, so sparse
+        // payloads are copied.
         let isDense = run.reduce(0) { $0 + $1.length } >= length - length / 8
         for position in run {
             guard position.end - start <= count,
@@ -69,7 +70,7 @@ extension GroupCommitWAL {
     }
 
     private func unreadable(_ position: WALPosition, _ file: WALFile) -> WALError {
-        // Given back, and recycled, while it was being read.
+        // The file was released and recycled during the read.
         guard inventory.file(position.file) != nil else { return .released(file: position.file) }
         return .damaged(
             file: file.file.path,

@@ -4,18 +4,18 @@ import Synchronization
 
 /// The write-ahead log that all Raft groups of a node share.
 ///
-/// Whatever was submitted while one fdatasync ran is written with one write and made durable with
-/// one more. What blocks runs on the worker it is given, except that on a fast disk a small group is
-/// written by the thread of the event loop that submits it (decision 14); making and recycling files
-/// runs on another worker, the preparer. On a disk with a high latency several commits are in flight,
-/// in a ``CommitPipeline`` (decision 102).
+/// All batches that were submitted during one fdatasync are written with one write and made durable
+/// with the next fdatasync. Blocking work runs on the given worker, except that on a fast disk a
+/// small group is written by the thread of the event loop that submits it (decision 14). Another
+/// worker, the preparer, creates and recycles files. On a disk with a high latency several commits
+/// are in flight, in a ``CommitPipeline`` (decision 102).
 ///
 /// | state | batches | left when |
 /// |---|---|---|
 /// | writing | are written | – |
-/// | short | are written into the reserve: give it none that can wait | the disk has room again |
-/// | full | wait; nothing of them was written | the disk has room again |
-/// | poisoned | fail | never: a write or fdatasync failed, and what is on disk is unknown |
+/// | short | are written into the reserve: submit none that can wait | the disk has free space again |
+/// | full | wait; no part of them was written | the disk has free space again |
+/// | poisoned | fail | never: a write or fdatasync failed, and the disk's content is unknown |
 /// | closed | fail | never |
 package final class GroupCommitWAL: Sendable {
     package enum State: UInt8, Sendable {
@@ -42,7 +42,7 @@ package final class GroupCommitWAL: Sendable {
     private let maker: FileMaker
     let inventory: FileInventory
     private let writer: GroupWriter
-    /// There was no log before this one was opened.
+    /// Whether the log did not exist before it was opened.
     package let isNew: Bool
     /// The names of damaged files without records, which were deleted when the log was opened.
     package let discardedFiles: [String]
@@ -114,13 +114,13 @@ package final class GroupCommitWAL: Sendable {
 
     /// Recovers the log and makes it ready to be written; blocks.
     ///
-    /// `generator` salts the files, so that nobody outside can forge a batch. `onRecord` gets every
-    /// record in the order of writing; its payload shares memory with its neighbours, so copy what
-    /// is kept. What it throws ends recovery.
+    /// `generator` salts the files, so that no client can forge a batch. `onRecord` gets every
+    /// record in write order. A payload shares memory with its neighbours, so copy any that is
+    /// kept. An error that `onRecord` throws ends recovery.
     ///
-    /// Where records that were durable once are damaged, `onDamage` is told so, between those
-    /// before and those behind, and recovery goes on; without it, and where it cannot be known what
-    /// was lost, the log refuses to open.
+    /// If records that were once durable are damaged, `onDamage` is called at their position in the
+    /// order, and recovery continues. Without `onDamage`, or if the extent of the loss cannot be
+    /// determined, the log refuses to open.
     package static func open(
         _ configuration: WALConfiguration,
         files: FileSystem,
@@ -164,9 +164,9 @@ package final class GroupCommitWAL: Sendable {
 
     // MARK: Writing
 
-    /// Hands over a batch; batches become durable in the order they were handed over.
+    /// Submits a batch; batches become durable in submission order.
     ///
-    /// Never blocks, callable from any thread.
+    /// It never blocks, and may be called from any thread.
     package func submit(_ batch: WALBatch) {
         guard batch.bytes <= WALConfiguration.maxBatchBytes else {
             batch.loop.execute { batch.completion(.failure(.tooLarge(bytes: batch.bytes))) }
@@ -214,7 +214,8 @@ package final class GroupCommitWAL: Sendable {
 
     /// Lets commits overlap from now on, if the disk's latency is high.
     ///
-    /// Releases before 0.4.0 would cut such batches, so call it only once they refuse the directory.
+    /// Releases before 0.4.0 would truncate such batches, so call it only once those releases
+    /// refuse the data directory.
     package func allowOverlap(makeWorker: @escaping @Sendable () -> Worker) {
         pipeline.withLock { if case .forbidden = $0 { $0 = .allowed(makeWorker: makeWorker) } }
         mayOverlap.store(configuration.syncs, ordering: .relaxed)
@@ -267,7 +268,7 @@ package final class GroupCommitWAL: Sendable {
             && overlapLatency == nil && batch.loop.isCurrent
     }
 
-    /// Like ``run(_:)``, on a loop; what would hold the loop up for long goes to the worker.
+    /// Like ``run(_:)``, but on a loop; work that would block the loop for long goes to the worker.
     private func runInline(_ ticket: UInt64?, on loop: EventLoop) {
         let now = clock.monotonicNanoseconds
         switch intake.withLock({ $0.next(ticket, now: now) }) {
@@ -291,7 +292,8 @@ package final class GroupCommitWAL: Sendable {
         switch writer.commit(group) {
         case .durable(let timing):
             let isShort = !writer.hasReserve { intake.withLock { $0.bytes } }
-            // The writer is the next one's as soon as the intake knows.
+            // Read the writer's state first: it belongs to the next run as soon as the intake is
+            // notified.
             let mustAsk = writer.takeHasGrown() || (isShort && pressure < .diskLow)
             setState(isShort ? .short : .writing)
             publishDurable(term: writer.highestTerm, nextNumber: writer.nextNumber)
@@ -300,7 +302,8 @@ package final class GroupCommitWAL: Sendable {
                 completions.add(.success(writer.positions[index]), for: group[index])
                 records += group[index].gatheredRecords
             }
-            // First, so that whoever submitted a batch can use its array again without a copy.
+            // Release the batches first, so that their submitters can reuse their arrays without a
+            // copy.
             group.removeAll(keepingCapacity: true)
             completions.deliver()
             let now = clock.monotonicNanoseconds
@@ -337,7 +340,7 @@ package final class GroupCommitWAL: Sendable {
         bandwidth.store(writer.estimator.costs.bytesPerSecond, ordering: .relaxed)
     }
 
-    /// Nothing is ever written again: `group` and all behind it fail.
+    /// Fails `group` and all later batches; nothing is ever written again.
     private func fail(_ group: [WALBatch], _ error: WALError) {
         if case .poisoned = error { setState(.poisoned) } else { setState(.closed) }
         if isPoisoned { CoverageMark.walPoisoned.hit() }
@@ -367,18 +370,20 @@ package final class GroupCommitWAL: Sendable {
     /// Whether a batch is synced before its completion runs.
     package var syncs: Bool { configuration.syncs }
 
-    /// Has `handler` called, on any thread, once the log is poisoned.
+    /// Sets a handler that is called, on any thread, once the log is poisoned.
     package func onPoisoned(_ handler: @escaping @Sendable () -> Void) {
         poisonHandler.withLock { $0.call = handler }
         if isPoisoned { handler() }
     }
 
-    /// What may be written again at the limit, so that files can be given back: up to as much as the
-    /// limit once more.
+    /// The bytes that may be rewritten at the limit so that files can be released; the log may grow
+    /// to twice its limit.
     package var bytesLeftToMove: Int { max(0, 2 * configuration.totalBytes - inventory.liveBytes) }
 
-    /// Bytes that may be written again at once, for the disk's sake: where no next file can be made,
-    /// what surely fits into the one in use, and nothing of the last room, which is for others.
+    /// The bytes that the disk allows to be rewritten at once.
+    ///
+    /// If no next file can be created, it is what certainly fits into the current file. It is 0
+    /// when only the reserve is left, which is for other writes.
     package var freeSpaceForMoves: Int {
         if pressure >= .diskLow { return 0 }
         return inventory.cannotMakeNext ? configuration.reserveBytes / 2 : .max
@@ -392,11 +397,12 @@ package final class GroupCommitWAL: Sendable {
 
     // MARK: Space
 
-    /// Sets who is asked, on the worker, to move what it needs out of the files below a sequence
-    /// and then to call ``release(before:)``.
+    /// Sets the handler that moves needed records out of the files below a sequence and then calls
+    /// ``release(before:)``.
     ///
-    /// Asked each time a file is begun or grows while more than a third of the log's space is in use,
-    /// again after a release that leaves the log over its limit, and when the disk gets full.
+    /// It is called on the worker: each time a file is begun or grows while more than a third of
+    /// the log's space is in use, after a release that leaves the log over its limit, and when the
+    /// disk gets full.
     package func onPressure(_ handler: @escaping PressureHandler) {
         pressureHandler.withLock { $0.call = handler }
         worker.execute { [self] in askForSpace() }
@@ -409,9 +415,10 @@ package final class GroupCommitWAL: Sendable {
         handler(below)
     }
 
-    /// Says that nobody needs the files below `file` any more; callable from any thread.
+    /// Releases the files below `file`, which are not needed any more; callable from any thread.
     package func release(before file: UInt64) {
-        // Over the limit no file may be begun, so nothing else would ask again.
+        // Over the limit no file may be begun, so nothing else would call the pressure handler
+        // again.
         if inventory.release(before: file) && inventory.excessBytes > 0 {
             worker.execute { [self] in askForSpace() }
         }
@@ -420,7 +427,7 @@ package final class GroupCommitWAL: Sendable {
     /// Sequence of the oldest file in use.
     package var oldestFile: UInt64 { inventory.oldestSequence }
 
-    /// Size of the files it may have; see ``WritePressure/walAtLimit``.
+    /// The limit on the total size of the files; see ``WritePressure/walAtLimit``.
     package var totalBytes: Int { configuration.totalBytes }
 
     /// Size of one file.
@@ -433,9 +440,9 @@ package final class GroupCommitWAL: Sendable {
 
     /// Begins to remove every byte that was written so far from the log's files.
     ///
-    /// The log goes on in a file of zeros, asks its owner for the earlier ones as under pressure, and
-    /// overwrites them. Records that the owner still needs are written again, so drop first what is
-    /// to go. A restart forgets the erasure.
+    /// The log continues in a zeroed file, asks its owner to release the earlier files as it does
+    /// under pressure, and overwrites them. Records that the owner still needs are rewritten, so
+    /// drop the records to be erased first. A restart cancels the erasure.
     ///
     /// - Returns: The sequence for ``continueErasure(below:)``.
     package func beginErasure() async throws(WALError) -> UInt64 {
@@ -454,8 +461,9 @@ package final class GroupCommitWAL: Sendable {
 
     // MARK: Closing
 
-    /// Writes what was submitted, and then where the log ends; calls `completion` once, on a worker,
-    /// when no file is touched any more.
+    /// Writes the submitted batches and then the clean-shutdown marker.
+    ///
+    /// It calls `completion` once, on a worker, after the last file access.
     package func close(_ completion: @escaping @Sendable (WALError?) -> Void) {
         let action = intake.withLock { intake in
             let action = intake.close()
@@ -473,12 +481,12 @@ package final class GroupCommitWAL: Sendable {
         }
     }
 
-    /// They may hold whoever holds this log.
+    /// Drops the handlers, which may retain the log's owner.
     private func forgetHandlers() {
         let handlers = (
             pressureHandler.withLock { $0.call.take() }, poisonHandler.withLock { $0.call.take() }
         )
-        // What they let go of is not to be taken apart under a lock.
+        // The objects that they retain must not be deinitialized under a lock.
         withExtendedLifetime(handlers) {}
     }
 

@@ -1,19 +1,19 @@
 import Platform
 
-/// What waits to be written, and when the worker looks at it.
+/// The batches that wait to be written, and the schedule of the worker's runs.
 ///
 /// | phase | a run is | left when |
 /// |---|---|---|
-/// | idle | not planned | something is submitted |
-/// | scheduled | planned or under way | it found nothing, or everything is written |
-/// | gathering | planned for the end of the wait | enough is there, or the wait ends |
-/// | stalled | planned for the next attempt | the disk has room again |
-/// | checking | planned, to look for room or to confirm the end | something is submitted, or it runs |
+/// | idle | not planned | a batch is submitted |
+/// | scheduled | planned or under way | the run found nothing, or everything is written |
+/// | gathering | planned for the end of the wait | enough has arrived, or the wait ends |
+/// | stalled | planned for the next attempt | the disk has free space again |
+/// | checking | planned, to look for free space or to confirm the end | a batch is submitted, or the run begins |
 /// | blocked | planned at most for the next start | a commit in flight ends, or the next may start |
 /// | ended | not planned | never |
 ///
-/// A plan for later has a ticket, and the next plan makes it void. While the phase is `scheduled`
-/// no other plan is made, so that run needs no ticket.
+/// A delayed run has a ticket, which the next plan invalidates. While the phase is `scheduled` no
+/// other plan is made, so that run needs no ticket.
 struct Intake {
     enum Phase: Equatable {
         case idle
@@ -25,7 +25,7 @@ struct Intake {
         case ended(WALError)
     }
 
-    /// What to do after something changed.
+    /// The action that the caller must take after a change.
     enum Action {
         case nothing
         case runNow
@@ -33,12 +33,12 @@ struct Intake {
         case refuse(WALError)
     }
 
-    /// What a run does.
+    /// The work of a run.
     enum Step {
         case nothing
-        /// Commit ``takeGroup()``; without a batch that only looks for room and confirms the end.
+        /// Commit ``takeGroup()``; an empty group only looks for free space and confirms the end.
         case commit(isSmall: Bool)
-        /// Start ``takeGroup()`` in the pipeline, behind so many commits in flight.
+        /// Start ``takeGroup()`` in the pipeline, after `overlap` commits in flight.
         case start(overlap: Int)
         /// A commit in the pipeline has failed, and all have ended.
         case fail(WALError)
@@ -48,7 +48,7 @@ struct Intake {
 
     private static let firstRetry = Int64.milliseconds(5)
     private static let lastRetry = Int64.milliseconds(500)
-    /// After overlapping commits, a log that is idle for so long records that they are durable.
+    /// After overlapping commits, a log that is idle for this long records that they are durable.
     static let confirmationDelay = Int64.milliseconds(5)
 
     private(set) var phase = Phase.idle
@@ -88,7 +88,7 @@ struct Intake {
         }
     }
 
-    /// There may be room on the disk again.
+    /// Retries because the disk may have free space again.
     mutating func retry() -> Action {
         switch phase {
         case .stalled: plan()
@@ -137,7 +137,7 @@ struct Intake {
         case .idle, .checking, .blocked, .ended: return .nothing
         case .gathering: policy.timedOut(records: records)
         case .stalled: break
-        // Whoever comes later does not wait for this commit, so there is nothing to gather.
+        // Later batches do not wait for this commit, so there is nothing to gather.
         case .scheduled where latency != nil: return .start(overlap: 0)
         case .scheduled:
             let decision = policy.decide(records: records, bytes: bytes, now: now)
@@ -182,9 +182,9 @@ struct Intake {
         return group
     }
 
-    /// A group is durable; the answer plans the next run, if there is something to do.
+    /// Records that a group is durable, and plans the next run if there is more to do.
     ///
-    /// `isShort`: of the disk only the reserve is left. `emptied` is the group's array.
+    /// `isShort` is true if only the disk's reserve is left. `emptied` is the group's array.
     mutating func committed(
         records count: Int,
         timing: CommitTiming?,
@@ -202,7 +202,7 @@ struct Intake {
         return .nothing
     }
 
-    /// A group enters the pipeline.
+    /// Records that a group has entered the pipeline.
     mutating func started(now: Int64) -> Action {
         inFlight += 1
         overlapPolicy.started(now: now)
@@ -211,7 +211,7 @@ struct Intake {
         return .nothing
     }
 
-    /// A group cannot start beside others, and waits for them at the front.
+    /// Returns a group that cannot overlap to the front, where it waits for the commits in flight.
     mutating func postpone(_ group: [WALBatch]) -> Action {
         putBack(group)
         guard inFlight > 0 else { return plan() }
@@ -219,7 +219,7 @@ struct Intake {
         return .nothing
     }
 
-    /// The oldest commit in the pipeline has ended; from any thread.
+    /// Records that the oldest commit in the pipeline has ended; called from any thread.
     mutating func ended(_ result: Result<CommitTiming, WALError>) -> Action {
         inFlight -= 1
         var isOverlapped = false
@@ -242,7 +242,7 @@ struct Intake {
         }
     }
 
-    /// The disk had no room for a group, which goes back to the front.
+    /// Returns a group that found the disk full to the front, and plans a retry.
     mutating func stall(_ group: [WALBatch]) -> Action {
         putBack(group)
         phase = .stalled
@@ -252,7 +252,7 @@ struct Intake {
         return .run(ticket: ticket, after: delay)
     }
 
-    /// Nothing is accepted any more; returns what was not written.
+    /// Stops accepting batches, and returns those that were not written.
     mutating func end(_ error: WALError) -> [WALBatch] {
         let left = pending
         pending = []

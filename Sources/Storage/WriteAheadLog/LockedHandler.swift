@@ -1,6 +1,7 @@
-/// A closure behind a lock.
+/// Holds a closure for storage in a mutex.
 ///
-/// Bare, it would be wrapped once more with every access, and every call go through all the wraps.
+/// A bare closure would be wrapped once more on every access, and every call would go through all
+/// the wrappers.
 struct LockedHandler<Body: Sendable>: Sendable {
     var call: Body?
 }

@@ -1,14 +1,14 @@
-/// Decides when a commit may start beside others, on a disk with a high latency.
+/// Decides when a commit may overlap others, on a disk with a high latency.
 ///
-/// Starts are spread evenly over the latency, so that a burst does not take all places at once.
-/// A disk that is at its limit of operations or bytes only queues overlapping commits: once they
-/// keep taking longer than waiting for the one before would, the log goes back to one at a time.
+/// Starts are spread evenly over the latency, so that a burst does not take all slots at once. A
+/// disk at its limit of operations or bytes only queues overlapping commits. If they keep taking
+/// longer than waiting for the previous commit would, the log returns to one commit at a time.
 struct OverlapPolicy {
-    /// Commits in flight at most.
+    /// The maximum number of commits in flight.
     static let depth = 3
     /// Overlapping pauses when the slow commits outnumber the others by this many.
     static let slowLimit = 16
-    /// The length of that pause.
+    /// The length of that pause, in commits.
     static let pauseCommits = 1_024
 
     /// The average time of the commits that started alone.
@@ -42,6 +42,6 @@ struct OverlapPolicy {
 /// How long a commit took, write and fdatasync together.
 struct CommitTiming {
     let nanoseconds: Int64
-    /// It started while an earlier one was in flight.
+    /// Whether the commit started while an earlier one was in flight.
     let isOverlapped: Bool
 }

@@ -21,13 +21,13 @@ extension CoverageMark {
 extension PlantedMistake {
     /// The log is written, and not synced.
     package static let logNotSynced = Self()
-    /// An fdatasync that failed is passed over.
+    /// A failed fdatasync is ignored.
     package static let syncErrorIgnored = Self()
-    /// Recovery passes over the last record of each batch.
+    /// Recovery skips the last record of each batch.
     package static let recoveryDropsRecords = Self()
     /// Recovery does not notice that the oldest or the newest file of the log is missing.
     package static let walBoundsIgnored = Self()
-    /// A batch's header calls the commits durable that are still in flight.
+    /// A batch's header records commits as durable that are still in flight.
     package static let commitsInFlightCalledDurable = Self()
 }
 #endif

@@ -9,10 +9,10 @@ package struct WALBatch: Sendable {
     /// Runs on `loop`; success means that an fdatasync after the write returned without error.
     package let completion: Completion
 
-    /// Bytes the records take in the log.
+    /// The records' size in the log.
     let bytes: Int
     let highestTerm: UInt64
-    /// Some of its entries have waited for a sync of another file already.
+    /// Whether some of the entries have already waited for the sync of another file.
     let hasReferences: Bool
 
     package init(
@@ -43,7 +43,7 @@ package struct WALPosition: Hashable, Sendable {
     package let file: UInt64
     let offsetBits: UInt32
     let lengthBits: UInt32
-    /// What the record's CRC continues.
+    /// The CRC that the record's CRC continues.
     let seed: UInt32
 
     init(file: UInt64, offset: Int, length: Int, seed: UInt32) {
@@ -53,9 +53,9 @@ package struct WALPosition: Hashable, Sendable {
         self.seed = seed
     }
 
-    /// Of the record's header, from the start of the file.
+    /// The offset of the record's header in the file.
     package var offset: Int { Int(offsetBits) }
-    /// Of the payload, in bytes.
+    /// The length of the payload, in bytes.
     package var length: Int { Int(lengthBits) }
 
     /// End of the record in the file.

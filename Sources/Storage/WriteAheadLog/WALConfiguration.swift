@@ -1,4 +1,4 @@
-/// Upper bounds of one group commit; with nothing else to write, nothing ever waits.
+/// The size and wait limits of one group commit; a lone batch never waits.
 package enum WALProfile: String, Sendable, CaseIterable {
     /// Latency first: groups of 256 KiB, gathered for at most 100 µs.
     case low
@@ -9,7 +9,7 @@ package enum WALProfile: String, Sendable, CaseIterable {
     /// Throughput first, for disks with slow syncs: groups of 16 MiB, gathered for at most 2 ms.
     case ultra
 
-    /// A group takes no further batch once it holds as much.
+    /// The size at which a group accepts no further batch.
     package var maxGroupBytes: Int {
         switch self {
         case .low: 256 << 10
@@ -29,7 +29,7 @@ package enum WALProfile: String, Sendable, CaseIterable {
         }
     }
 
-    /// A group of this size waits for nothing more.
+    /// A group of this size is written without further waiting.
     ///
     /// On a fast disk, writing 128 KiB takes as long as the sync that waiting could save.
     var gatherBytes: Int { self == .medium ? 128 << 10 : maxGroupBytes / 4 }
@@ -37,23 +37,24 @@ package enum WALProfile: String, Sendable, CaseIterable {
     var maxWriteBytes: Int { min(maxGroupBytes, 2 << 20) }
 }
 
-/// Where the log lies and how much of the disk it takes.
+/// The log's directory, sizes and sync behaviour.
 package struct WALConfiguration: Sendable {
-    /// Made if it does not exist.
+    /// The log's directory, which is created if it does not exist.
     package var directory: String
     package var profile: WALProfile
     /// Size of a file.
     package var fileBytes: Int
-    /// The log asks its owner for space at a third of it and says so when it is over it.
+    /// The limit on all files; the log asks its owner to release files at a third of it, and
+    /// reports pressure above it.
     package var totalBytes: Int
-    /// A batch is durable before it is acknowledged; without it only the kernel holds what was
-    /// written, and a power cut loses acknowledged records.
+    /// Whether a batch is synced before it is acknowledged; otherwise a power cut loses
+    /// acknowledged records.
     package var syncs: Bool
-    /// One write; a larger group takes several, and one fdatasync after the last.
+    /// The limit on one write; a larger group takes several writes, followed by one fdatasync.
     package var maxWriteBytes: Int
     /// Size of the very first file, which is made while the node starts.
     package var firstFileBytes: Int
-    /// By how much a file grows that is full before the next one is ready.
+    /// The step by which a full file grows while the next one is not ready.
     package var growthBytes: Int
 
     package init(
@@ -78,18 +79,22 @@ package struct WALConfiguration: Sendable {
         growthBytes = min(8 << 20, self.fileBytes)
     }
 
-    /// Left of a full disk to what makes room on it, and to those that take next to none.
+    /// The space that is reserved on a full disk for writes that free space, and for very small
+    /// writes.
     var reserveBytes: Int { growthBytes }
 
-    /// Files in use beyond which it asks for some back: a start has to read what is in use.
+    /// Above this many live bytes the log asks for files to be released, because startup must read
+    /// all live files.
     var pressureBytes: Int { totalBytes / 3 }
 
-    /// While write and fdatasync take less than this, small groups are written by the event loop
-    /// that submits them: waking the worker and being woken by it would take as long again.
+    /// While a write and its fdatasync take less than this, the submitting event loop writes small
+    /// groups itself.
+    ///
+    /// The round trip to the worker would take as long again.
     package var inlineSyncNanoseconds: Int64 = 400_000
-    /// Commits overlap on a disk whose fastest ones take at least this long.
+    /// Commits overlap on a disk whose fastest commits take at least this long.
     package var overlapNanoseconds: Int64 = 400_000
-    /// A larger group is always the worker's.
+    /// A larger group is always written by the worker.
     static let maxInlineBytes = 32 << 10
 
     /// How far terms may rise before ``LogBounds`` are written again.
@@ -97,6 +102,6 @@ package struct WALConfiguration: Sendable {
 
     func termLimit(above term: UInt64) -> UInt64 { term + min(termHeadroom, .max - term) }
 
-    /// No batch may be larger; its place in a file is a 32-bit number.
+    /// The limit on a batch, whose position in a file is a 32-bit number.
     static let maxBatchBytes = 1 << 30
 }

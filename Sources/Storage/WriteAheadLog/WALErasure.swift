@@ -1,5 +1,4 @@
-/// How far the log is with removing the old bytes of its files; see
-/// ``GroupCommitWAL/beginErasure()``.
+/// The progress of removing old bytes from the log's files; see ``GroupCommitWAL/beginErasure()``.
 package enum WALErasure: Equatable, Sendable {
     /// A file without old bytes is being made, which needs free space.
     case preparing

@@ -1,21 +1,21 @@
 package import Platform
 
-/// Why the log did not do what was asked.
+/// An error of the write-ahead log.
 package enum WALError: Error, Equatable, CustomStringConvertible {
     /// Bytes that were durable once are not intact any more; nothing was changed.
     case damaged(file: String, offset: Int, remedy: String)
-    /// Written by a later version of this program.
+    /// A later version of this program wrote the file.
     case unsupportedFormat(file: String, version: UInt32)
-    /// The owner could not take in a record that is intact.
+    /// The log's owner rejected an intact record.
     case rejected(file: String, offset: Int, reason: String)
     /// A write or fdatasync failed; the log never writes again.
     case poisoned(FileError)
     /// A file could not be opened, read or made.
     case file(FileError)
     case closed
-    /// The file was given back with ``GroupCommitWAL/release(before:)``.
+    /// The file was released with ``GroupCommitWAL/release(before:)``.
     case released(file: UInt64)
-    /// One batch is larger than the log takes.
+    /// A batch exceeds the log's size limit.
     case tooLarge(bytes: Int)
 
     package var description: String {

@@ -1,6 +1,6 @@
 package import Platform
 
-/// What the log counts, readable from any thread.
+/// The log's metrics, readable from any thread.
 package final class WALMetrics: Sendable {
     package let fdatasyncs: Counter
     /// Commits that started while an earlier one was in flight.
@@ -18,7 +18,7 @@ package final class WALMetrics: Sendable {
     /// From the start of the write to the end of the fdatasync.
     package let commitLatency: LatencyHistogram
 
-    /// Counts for nobody but its owner.
+    /// Creates metrics that are in no registry.
     package init() {
         fdatasyncs = Counter()
         overlappedCommits = Counter()

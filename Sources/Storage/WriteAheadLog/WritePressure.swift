@@ -1,7 +1,8 @@
-/// What limits writes, from nothing to a full disk; ``admission(of:)`` answers "may I write?".
+/// The conditions that limit writes, from none to a full disk; ``admission(of:)`` decides on a
+/// write.
 ///
 /// The WAL, a loop's memory and a replica's flushes each report a level. A write gets the strictest
-/// admission of the levels that concern it.
+/// admission of the levels that apply to it.
 ///
 /// | level | produce | internal record | replication | replay | metadata |
 /// |---|---|---|---|---|---|
@@ -17,7 +18,7 @@
 /// | diskFull | refuse | refuse | buffer | accept | refuse |
 ///
 /// Produces are limited before replication is, and no level needs a further entry to end, so nodes
-/// cannot wait for each other.
+/// cannot deadlock.
 package enum WritePressure: Comparable, CaseIterable, Sendable {
     case normal
     /// The replica's applied entries cannot be made durable outside the WAL for now.
@@ -26,7 +27,7 @@ package enum WritePressure: Comparable, CaseIterable, Sendable {
     case cacheFull
     /// Over two thirds of the WAL are in use.
     case walNearLimit
-    /// The WAL has as many files as it may have.
+    /// The WAL has reached its size limit.
     case walAtLimit
     /// The node's memory is full of batches that are not in segments.
     case memoryFull
@@ -36,7 +37,7 @@ package enum WritePressure: Comparable, CaseIterable, Sendable {
     case segmentDiskFull
     /// Like `flushFailing`, and the replica holds a whole flush in memory.
     case flushBlocked
-    /// Of the WAL's disk only the reserve is left.
+    /// Only the reserve is left on the WAL's disk.
     case diskLow
     /// The WAL cannot write until its disk has space.
     case diskFull
@@ -66,13 +67,13 @@ package enum WriteKind: CaseIterable, Sendable {
     case internalRecord
     /// A leader's entries on a follower.
     case replication
-    /// Entries that recovery left in the WAL, on their way into memory.
+    /// Entries that recovery left in the WAL, as they are loaded into memory.
     case replay
     /// The metadata's entries. They may use the disk's reserve, since deleting a topic frees space.
     case metadata
 }
 
-/// What happens to a write, from the most lenient to the strictest.
+/// The decision on a write, from the most lenient to the strictest.
 package enum WriteAdmission: Comparable, Sendable {
     case accept
     /// Accepted after a short delay.

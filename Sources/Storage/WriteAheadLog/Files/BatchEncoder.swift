@@ -15,7 +15,8 @@ struct BatchEncoder: ~Copyable {
         capacity = WALBlock.roundedUp(max(maxWriteBytes, 2 * WALBlock.size))
     }
 
-    /// Writes the batch at `offset` of `file`, and appends each record's place to its part's `positions`.
+    /// Writes the batch at `offset` of `file`, and appends each record's position to its part's
+    /// `positions`.
     mutating func write(
         _ group: [WALBatch],
         as header: inout BatchHeader,

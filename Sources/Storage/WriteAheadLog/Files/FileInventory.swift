@@ -3,24 +3,25 @@ import Synchronization
 
 /// The files of the log: those in use, the next one, and those to recycle.
 ///
-/// The next file is made on the preparer, ahead of need, so that the writer only picks it up. A
-/// file given back is renamed there too, lowest first and each durably, so that a crash never
-/// leaves a hole in the sequence.
+/// The preparer creates the next file in advance, so that the writer only picks it up. It also
+/// renames released files, lowest first and each durably, so that a crash never leaves a hole in
+/// the sequence.
 ///
-/// An erasure overwrites files instead of deleting them: on a disk that is nearly full, the log
-/// could not make them again.
+/// An erasure overwrites files instead of deleting them, because on a nearly full disk the log
+/// could not create them again.
 final class FileInventory: Sendable {
     private struct State {
-        /// By rising sequence; the last is being written.
+        /// The files in use, by ascending sequence; the last is being written.
         var live: [WALFile]
-        /// In the log's directory under their final names, without a batch yet.
+        /// The prepared files, which have their final names but no batch yet.
         var next: [WALFile]
-        /// What the next files are made of: those given back, and a new one that is being filled.
+        /// The files from which the next ones are made: released files, and a new one that is being
+        /// filled.
         var free: [String]
-        /// Bytes of the first of them that are not to be filled ahead any more.
+        /// The bytes of the first free file that need no more filling.
         var filled = 0
         var releasing: [WALFile] = []
-        /// Given back, and to be zeroed before they are `free`.
+        /// Released files that must be zeroed before they are `free`.
         var dirty: [String] = []
         var isZeroing = false
         /// The `next` files are being zeroed, so the writer must not take one.
@@ -32,7 +33,7 @@ final class FileInventory: Sendable {
         var isPreparing = false
         var isReleasing = false
         var isClosed = false
-        /// No attempt to make a file before this time.
+        /// The earliest time of the next attempt to create a file.
         var retryAt = Int64.min
 
         func mayPrepare(at now: Int64) -> Bool {
@@ -44,7 +45,7 @@ final class FileInventory: Sendable {
             live.contains { $0.sequence >= sequence } || (!next.isEmpty && !isNextWithheld)
         }
 
-        /// Without any, whoever releases the next begins anew.
+        /// The next file to release; if there is none, the next release starts a new job.
         mutating func nextToGiveBack() -> WALFile? {
             isReleasing = !releasing.isEmpty
             return releasing.first
@@ -61,8 +62,9 @@ final class FileInventory: Sendable {
     private let metrics: WALMetrics
     private let state: Mutex<State>
     private let live = Atomic<Int>(0)
-    /// Live bytes over what leaves room for the next file; 0 while the only file is the one being
-    /// written, which cannot be given back.
+    /// The live bytes above the limit, less space for the next file.
+    ///
+    /// It is 0 while the only file is the one being written, which cannot be released.
     private let excess = Atomic<Int>(0)
     private let cannotMake = Atomic(false)
     private let isDiskSlow = Atomic(false)
@@ -120,19 +122,19 @@ final class FileInventory: Sendable {
     /// The file of that sequence while it is in use.
     func file(_ sequence: UInt64) -> WALFile? {
         state.withLock { state in
-            // A handful of files, and the one wanted is near the end.
+            // There are few files, and the wanted one is near the end.
             state.live.last { $0.sequence == sequence }
         }
     }
 
     func grew() { state.withLock { countLive(&$0) } }
 
-    /// The last attempt to make a file failed.
+    /// Whether the last attempt to create a file failed.
     var cannotMakeNext: Bool { cannotMake.load(ordering: .relaxed) }
 
     // MARK: The next file
 
-    /// The file to go on in, if it is ready; it is in use from now on.
+    /// Takes the next file into use, if it is ready.
     func takeNext() -> WALFile? {
         state.withLock { state in
             guard !state.next.isEmpty, !state.isNextWithheld else { return nil }
@@ -143,11 +145,12 @@ final class FileInventory: Sendable {
         }
     }
 
-    /// So many bytes of the file in use are written; the next is to be ready at half of it.
+    /// Records that `bytes` of the current file are written, and prepares the next file to be ready
+    /// at half of it.
     ///
-    /// Until then it is filled in step with the log, so that a commit waits for one piece of zeros at
-    /// most, and not for a disk that is busy with all of them. A disk with a high latency has
-    /// little bandwidth too, so there the zeros are spread over seven eighths.
+    /// The next file is filled in step with the log, so that a commit waits for at most one piece
+    /// of zeros, not for all of them. A disk with a high latency has little bandwidth too, so there
+    /// the zeros are spread over seven eighths of the current file.
     func written(_ bytes: Int, of capacity: Int) {
         let readyAt = isDiskSlow.load(ordering: .relaxed) ? capacity - capacity / 8 : capacity / 2
         guard bytes <= readyAt else { return wantNext() }
@@ -168,7 +171,8 @@ final class FileInventory: Sendable {
         isDiskSlow.store(isSlow, ordering: .relaxed)
     }
 
-    /// After an error the rest is left to ``prepare()``, which knows what to do about one.
+    /// Fills the next file up to `size`; after an error it leaves the rest to ``prepare()``, which
+    /// handles errors.
     private func fill(to size: Int) {
         let (first, sequence) = state.withLock { ($0.free.first, $0.nextSequence) }
         let name = first ?? FileName.new(sequence)
@@ -185,7 +189,7 @@ final class FileInventory: Sendable {
         }
     }
 
-    /// Has the next file made unless there is one.
+    /// Starts preparing the next file unless there is one.
     func wantNext() {
         let now = clock.monotonicNanoseconds
         let shallPrepare = state.withLock { state in
@@ -222,8 +226,8 @@ final class FileInventory: Sendable {
             cannotMake.store(false, ordering: .relaxed)
             notifyAvailable()
         } catch {
-            // The log grows the file it has, or tells that the disk is full, and asks again. Should
-            // the rename have happened, the next attempt replaces what it left.
+            // The log grows its current file, or reports a full disk, and retries. If the rename
+            // has happened, the next attempt replaces the file that it left.
             let now = clock.monotonicNanoseconds
             state.withLock { state in
                 state.isPreparing = false
@@ -234,14 +238,16 @@ final class FileInventory: Sendable {
         }
     }
 
-    /// Twice the file that is being written, up to the size of a file: a log that takes little does
-    /// not keep the disk from its commits for as long as a large file takes to fill.
+    /// Twice the size of the current file, up to the configured size.
+    ///
+    /// So a lightly used log does not delay its commits by filling a large file.
     private func nextSize(_ state: inout State) -> Int {
         guard let last = state.live.last else { preconditionFailure("a log without a file") }
         return min(2 * last.capacity, configuration.fileBytes)
     }
 
-    /// Leaves the last of the disk to those who need it now.
+    /// Refuses to prepare a file on a nearly full disk, which leaves the last space to immediate
+    /// writes.
     private func checkFreeSpace() throws(FileError) {
         let available = try maker.files.availableBytes(maker.directory)
         guard available >= 2 * configuration.fileBytes else {
@@ -249,11 +255,11 @@ final class FileInventory: Sendable {
         }
     }
 
-    // MARK: Giving back
+    // MARK: Releasing
 
-    /// Files below `sequence` are not needed any more; the one being written always is.
+    /// Releases the files below `sequence`, except the one being written.
     ///
-    /// - Returns: Whether any was given back.
+    /// - Returns: Whether any file was released.
     func release(before sequence: UInt64) -> Bool {
         let (hasReleased, shallRelease) = state.withLock { state in
             let count = state.live.count
@@ -275,7 +281,8 @@ final class FileInventory: Sendable {
     private func giveBack() {
         var hasFreed = false
         while let file = state.withLock({ $0.nextToGiveBack() }) {
-            // After an error the rest waits for the next release: never a hole in the sequence.
+            // After an error the remaining files wait for the next release, so the sequence never
+            // has a hole.
             let limit = configuration.fileBytes
             guard let name = try? setFree(file, atMost: limit) else {
                 state.withLock { $0.isReleasing = false }
@@ -306,7 +313,7 @@ final class FileInventory: Sendable {
         if !keep { try? maker.files.remove(maker.path(name)) }
     }
 
-    /// Updates the bounds first, once for all the files of a release.
+    /// Frees a file after updating the bounds, which happens once for all the files of a release.
     private func setFree(_ file: WALFile, atMost limit: Int) throws(FileError) -> String {
         let (recorded, oldest) = state.withLock { ($0.recordedOldest, $0.live[0].sequence) }
         if file.sequence >= recorded {
@@ -318,7 +325,7 @@ final class FileInventory: Sendable {
 
     // MARK: Erasing
 
-    /// The writer leaves the files below this one, and they are zeroed once they are given back.
+    /// The writer leaves the files below this sequence, and they are zeroed once they are released.
     var erasedBelow: UInt64 { firstClean.load(ordering: .relaxed) }
 
     /// Raises ``erasedBelow`` above every file that has held a record; `then` runs on the preparer.
@@ -327,7 +334,7 @@ final class FileInventory: Sendable {
         preparer.execute { [self] in
             guard state.withLock({ !$0.isClosed }) else { return then(.failure(.closed)) }
             do throws(FileError) {
-                // Until the writer has left its file, the erasure under way covers everything.
+                // Until the writer has left its file, the running erasure covers everything.
                 if state.withLock({ $0.live.contains { $0.sequence >= erasedBelow } }) {
                     try setFreeFilesAside()
                     firstClean.store(try zeroNextFiles(), ordering: .relaxed)
@@ -341,7 +348,8 @@ final class FileInventory: Sendable {
         }
     }
 
-    /// Goes by the directory, which also has the files whose removal has failed.
+    /// Marks all free files as dirty; it lists the directory, which also has files whose removal
+    /// failed.
     private func setFreeFilesAside() throws(FileError) {
         let names = try maker.files.list(maker.directory).filter(FileName.isFree)
         state.withLock { state in
@@ -352,7 +360,7 @@ final class FileInventory: Sendable {
         }
     }
 
-    /// Returns the sequence of the file that the writer takes next.
+    /// Zeroes the prepared files, and returns the sequence of the file that the writer takes next.
     private func zeroNextFiles() throws(FileError) -> UInt64 {
         let (files, sequence) = state.withLock { state in
             state.isNextWithheld = true
@@ -381,7 +389,7 @@ final class FileInventory: Sendable {
         if shallZero { preparer.execute { [self] in zeroDirtyFile() } }
     }
 
-    /// One file per job, so that the next file is made in between.
+    /// Zeroes one file per job, so that the next file can be prepared in between.
     private func zeroDirtyFile() {
         defer { notifyAvailable() }
         guard let name = state.withLock({ $0.dirty.first }) else {
@@ -398,7 +406,7 @@ final class FileInventory: Sendable {
         if isZeroed || isGone { wantZeroing() }
     }
 
-    /// How far the erasure of the files below `sequence` is; repeats the steps that have failed.
+    /// Returns the progress of the erasure of the files below `sequence`, and retries failed steps.
     func continueErasure(below sequence: UInt64) -> WALErasure {
         let progress: WALErasure = state.withLock { state in
             guard state.canReach(sequence) else { return .preparing }
@@ -417,18 +425,19 @@ final class FileInventory: Sendable {
     /// Bytes in use above the limit, less one file that is kept ready; 0 below it.
     var excessBytes: Int { excess.load(ordering: .relaxed) }
 
-    /// The sequence below which files are wanted back; `nil` while there is space.
+    /// The sequence below which files should be released; `nil` while there is space.
     func pressure(onFullDisk isDiskFull: Bool) -> UInt64? {
         let isShort = isDiskFull || liveBytes > configuration.pressureBytes
         return state.withLock { state in
-            // Not before the writer can leave: what is written again must go into a later file.
+            // Wait until the writer can leave its file, because rewritten records must go into a
+            // later file.
             let erased = state.canReach(erasedBelow) ? erasedBelow : 0
             let wanted = max(erased, isShort ? state.live[state.live.count / 2].sequence : 0)
             return wanted > state.live[0].sequence ? wanted : nil
         }
     }
 
-    /// Nothing is begun any more; `then` runs once what was begun has ended.
+    /// Starts no more work; `then` runs once the work in progress has ended.
     func close(then: @escaping @Sendable () -> Void) {
         state.withLock { $0.isClosed = true }
         preparer.execute(then)

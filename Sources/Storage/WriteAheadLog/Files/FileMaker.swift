@@ -3,21 +3,21 @@ import Platform
 
 /// Brings files into the log: new ones filled with zeros, and old ones under a new sequence.
 ///
-/// Each step is durable before the next begins, so a crash leaves a file under its old name or
-/// whole under its new one:
-/// 1. a new file grows under a name of its own; an old one has been given a `.free` name
-/// 2. missing bytes are written as zeros, then the header, then fdatasync
-/// 3. rename to `<sequence>.wal`, then sync the directory
+/// Each step is durable before the next begins, so a crash leaves a file either under its old name,
+/// or complete under its new one:
+/// 1. A new file grows under a temporary name; an old one has a `.free` name.
+/// 2. Missing bytes are written as zeros, then the header, followed by an fdatasync.
+/// 3. The file is renamed to `<sequence>.wal`, and the directory is synced.
 struct FileMaker: Sendable {
     let files: FileSystem
     let directory: String
-    /// Whether commits share the disk with it.
+    /// Whether zeros are written in paced pieces, because commits share the disk.
     var isPaced = false
 
     func path(_ name: String) -> String { directory + "/" + name }
 
-    /// A new file of `size` bytes, or the free file `recycled` brought to that size; what that has
-    /// beyond it is kept up to `limit`.
+    /// Creates a file of `size` bytes, or extends the free file `recycled` to that size; a larger
+    /// recycled file keeps up to `limit` bytes.
     func make(
         sequence: UInt64,
         salt: UInt64,
@@ -42,7 +42,7 @@ struct FileMaker: Sendable {
             try files.syncDirectory(directory)
             return WALFile(file, header: header, capacity: size)
         } catch {
-            // What was taken from a disk that is full is given back.
+            // Remove a new file, so that it does not use up space on a full disk.
             if recycled == nil { try? files.remove(path(name)) }
             throw error
         }
@@ -54,7 +54,7 @@ struct FileMaker: Sendable {
         return WALFile(own, header: file.header, capacity: file.capacity)
     }
 
-    /// Does a part of step 2 ahead of time; returns the size of the file, which is made if need be.
+    /// Does a part of step 2 in advance, creating the file if needed; returns the file's size.
     func fill(_ name: String, to size: Int) throws(FileError) -> Int {
         let file = try files.open(path(name), .create, direct: true)
         let existing = WALBlock.roundedDown(try file.size())
@@ -91,15 +91,15 @@ struct FileMaker: Sendable {
         return header
     }
 
-    /// Takes a file out of the log for good, and what it has beyond `limit` from it.
+    /// Takes a file out of the log permanently, and truncates it to `limit`.
     func setFree(_ file: WALFile, atMost limit: Int) throws(FileError) -> String {
         let name = FileName.free(file.sequence)
-        // An earlier try may have got as far as this.
+        // An earlier attempt may already have renamed the file.
         if !files.exists(path(name)) {
             try files.rename(path(FileName.log(file.sequence)), to: path(name))
         }
         try files.syncDirectory(directory)
-        // What cannot be cut now is when it is recycled.
+        // If this truncation fails, it is done when the file is recycled.
         if file.capacity > limit { try? file.file.truncate(to: limit) }
         return name
     }

@@ -7,16 +7,17 @@ struct CommitTimes {
     var durable: Int64 = 0
 }
 
-/// The end of the log: gives each group its place, and makes it durable unless a pipeline does.
+/// The end of the log: assigns each group its position, and makes it durable unless a pipeline
+/// does.
 final class GroupWriter: @unchecked Sendable {
     // Unchecked: confined to the run that the intake has planned, of which there is one at a time.
     // The estimator belongs to the commit that is ending, and those end one at a time too.
     enum Outcome {
         /// See ``GroupWriter/positions``; a group without records has no timing.
         case durable(CommitTiming?)
-        /// The disk has no room; nothing was written.
+        /// The disk is full; nothing was written.
         case full(FileError)
-        /// What reached the disk is unknown.
+        /// The write or sync failed, and it is unknown what reached the disk.
         case failed(FileError)
     }
 
@@ -26,9 +27,9 @@ final class GroupWriter: @unchecked Sendable {
     private let metrics: WALMetrics
     private let maker: FileMaker
     private var file: WALFile
-    /// The same file again, for each commit that can be in flight.
+    /// Further descriptors of `file`, one per commit that can be in flight.
     private var descriptors: [WALFile] = []
-    /// Neither a header nor the bounds say that the last batch but one is durable.
+    /// True while neither a header nor the bounds record that the second-to-last batch is durable.
     private var isEndOverlapped = false
     private(set) var end: Int
     private(set) var nextNumber: UInt64
@@ -38,10 +39,10 @@ final class GroupWriter: @unchecked Sendable {
     private var recordedTail: LogBounds.Tail
     /// The size of `file` as of its last sync.
     private var durableSize: Int
-    /// After a durable commit, the place of each record of each batch.
+    /// After a durable commit, the position of each record of each batch.
     private(set) var positions: [[WALPosition]] = []
     private(set) var estimator = DiskCostEstimator()
-    /// The log has taken more of the disk since the last look.
+    /// Whether the log has taken more disk space since ``takeHasGrown()`` was last called.
     private var hasGrown = false
 
     init(
@@ -104,8 +105,8 @@ final class GroupWriter: @unchecked Sendable {
             var encoder = BatchEncoder(maxWriteBytes: configuration.maxWriteBytes)
             try encoder.write(group, as: &header, to: file, at: end, positions: &positions)
         } catch {
-            // Where blocks are copied when they are written, a disk can be full for filled ones, too.
-            // The same place is written again.
+            // On a copy-on-write file system, even an overwrite can find the disk full. The retry
+            // writes to the same position.
             return error.reason == .noSpace ? .full(error) : .failed(error)
         }
         do {
@@ -115,7 +116,7 @@ final class GroupWriter: @unchecked Sendable {
                 durableSize = file.capacity
             }
             times.durable = clock.monotonicNanoseconds
-            // If the file has grown, a cut in its new part must not pass for a torn write.
+            // If the file has grown, a truncation of its new part must not look like a torn write.
             try updateBounds()
         } catch {
             return .failed(error)
@@ -124,9 +125,10 @@ final class GroupWriter: @unchecked Sendable {
         return .durable(record(header, batches: group.count, times))
     }
 
-    /// Gives `group` its place behind `overlap` commits in flight, without writing it.
+    /// Assigns `group` its position after `overlap` commits in flight, without writing it.
     ///
-    /// - Returns: `nil` if it needs ``commit(_:)``, as all does that changes a file or the bounds.
+    /// - Returns: `nil` if it needs ``commit(_:)``, as does every commit that changes a file or the
+    ///   bounds.
     func place(_ group: [WALBatch], overlap: Int) -> PipelinedCommit? {
         var overlap = overlap
         #if CHRONIK_PLANT
@@ -193,7 +195,7 @@ final class GroupWriter: @unchecked Sendable {
         return descriptors[PipelinedCommit.lane(ofBatch: number)]
     }
 
-    /// Returns the disk's refusal if it has no room.
+    /// Allocates space for a batch, and returns the error if the disk is full.
     private func findFreeSpace(for bytes: Int) throws(FileError) -> FileError? {
         do {
             try allocateSpace(for: bytes)
@@ -229,9 +231,9 @@ final class GroupWriter: @unchecked Sendable {
         isEndOverlapped = false
     }
 
-    /// Has the bounds say that the last batches are durable, if they overlapped.
+    /// Records in the bounds that the last batches are durable, if they overlapped.
     ///
-    /// No header says so, and after a crash damage to any of them would pass for a torn tail.
+    /// No header records that, so after a crash, damage to any of them would look like a torn tail.
     private func confirmEnd() throws(FileError) {
         guard isEndOverlapped else { return }
         do {
@@ -242,10 +244,11 @@ final class GroupWriter: @unchecked Sendable {
         }
     }
 
-    /// Finds room for `bytes` behind the last batch: in this file, in the next, or by growing.
+    /// Finds space for `bytes` after the last batch: in this file, in the next, or by growing the
+    /// file.
     ///
-    /// An empty file is never left behind, so that one without a batch before one with batches is
-    /// always damage.
+    /// The writer never leaves an empty file, so an empty file before one with batches is always
+    /// damage.
     private func allocateSpace(for bytes: Int) throws(FileError) {
         guard end + bytes > file.capacity || file.sequence < inventory.erasedBelow else { return }
         if end > WALBlock.size {
@@ -269,10 +272,10 @@ final class GroupWriter: @unchecked Sendable {
         }
     }
 
-    /// Whether there is room for `waiting` bytes more and the reserve.
+    /// Whether there is space for the `waiting` bytes plus the reserve.
     ///
-    /// Where no next file can be made the one in use grows ahead of need: once the disk is full, it
-    /// is too late.
+    /// If no next file can be created, the current file grows in advance, because it cannot grow
+    /// once the disk is full.
     func hasReserve(behind waiting: () -> Int) -> Bool {
         guard inventory.cannotMakeNext else { return true }
         inventory.wantNext()
@@ -284,7 +287,8 @@ final class GroupWriter: @unchecked Sendable {
     private func grow(by wanted: Int) throws(FileError) {
         let bytes = WALBlock.roundedUp(wanted)
         guard file.capacity + bytes <= Int(UInt32.max) else {
-            // Files this far over their size mean that none could be made for a long time.
+            // A file this far over its size means that no next file could be created for a long
+            // time.
             throw FileError(.noSpace, operation: "grow", path: file.file.path)
         }
         try file.grow(by: bytes)

@@ -1,7 +1,7 @@
 import Platform
 import Synchronization
 
-/// A file of the log, open for as long as anybody reads or writes it.
+/// A file of the log, which stays open while any reader or writer refers to it.
 final class WALFile: Sendable {
     let file: File
     let header: FileHeader
@@ -15,7 +15,7 @@ final class WALFile: Sendable {
 
     var sequence: UInt64 { header.sequence }
 
-    /// Up to here, writing needs no space that the disk might not have.
+    /// The allocated size; writes below it need no further disk space.
     var capacity: Int { size.load(ordering: .relaxed) }
 
     /// The fdatasync of a commit.
@@ -32,19 +32,20 @@ final class WALFile: Sendable {
         try file.sync()
     }
 
-    /// Has the next sync make the size durable, also where the sync after a growth failed.
+    /// Makes the next sync persist the file size, even if the sync after a growth failed.
     func rewriteSize() throws(FileError) { try file.truncate(to: try file.size()) }
 
-    /// Makes room at the end, merely allocated: slower to sync than blocks written before.
+    /// Allocates space at the end; such blocks are slower to sync than blocks that were written
+    /// before.
     ///
-    /// - Throws: the disk's refusal, with the file as it was.
+    /// - Throws: The disk's error, with the file unchanged.
     func grow(by bytes: Int) throws(FileError) {
         let end = capacity
         do {
             try file.allocate(bytes, at: end)
         } catch {
             guard error.reason != .noSpace else { throw error }
-            // No allocation on this file system: write it out.
+            // This file system cannot preallocate, so write zeros.
             try ZeroFill.run(file, from: end, to: end + bytes)
         }
         size.store(end + bytes, ordering: .relaxed)

@@ -1,11 +1,11 @@
 import Platform
 
-/// The head of what one group commit wrote.
+/// The header of the batch that one group commit wrote.
 ///
-/// A batch starts at a multiple of 4 KiB and is one unit: it is in the log when its header and all
-/// of its records are intact, and not at all otherwise. Its header says how far the log was
-/// durable when it was written. So a damaged batch is damage if a header behind it says that it was
-/// durable, and otherwise may be part of a torn tail.
+/// A batch starts at a multiple of 4 KiB and is atomic: it is in the log only if its header and all
+/// its records are intact. Its header records how far the log was durable when it was written. So a
+/// bad batch is damage if a later header records it as durable, and otherwise may be part of a torn
+/// tail.
 ///
 /// On disk, least significant byte first:
 ///
@@ -14,7 +14,7 @@ import Platform
 ///          4      4  CRC-32C of bytes 8..<56, continuing the file header's CRC
 ///          8      8  file sequence
 ///         16      8  batch number: one more than the batch before, across files
-///         24      8  life: drawn each time the log is opened
+///         24      8  incarnation: drawn each time the log is opened
 ///         32      4  length of header and records, without padding
 ///         36      4  record count
 ///         40      4  where in the file the batch starts
@@ -22,30 +22,30 @@ import Platform
 ///         48      8  the highest term of any record so far, in this batch or before it
 ///         56         records, then zeros up to a multiple of 4 KiB
 ///
-/// The checksums form a chain (file header, batch header, record), so that bytes left behind by an
-/// earlier life of the file, or by an earlier and torn batch at the same place, never pass for
-/// part of a batch they were not written with; nor does a payload that imitates a batch, because
-/// nobody outside knows the file's salt. A batch that a disk put in the wrong place is not intact
-/// there. The highest term tells those who lost earlier records what these may have promised.
+/// The checksums form a chain: file header, batch header, record. So bytes from an earlier use of
+/// the file, or from an earlier torn batch at the same position, are never mistaken for part of
+/// another batch. Nor is a payload that imitates a batch, because no client knows the file's salt.
+/// A batch that the disk wrote to the wrong position fails its check there. The highest term bounds
+/// the terms in which a replica that lost earlier records may have voted or acknowledged entries.
 ///
-/// Releases before 0.4.0 write an overlap of 0, and take any other header for a torn one. The first
-/// two batches of a file, and the first of a life, have an overlap of 0.
+/// Releases before 0.4.0 write an overlap of 0, and treat any other header as torn. The first two
+/// batches of a file, and the first of an incarnation, have an overlap of 0.
 struct BatchHeader: Equatable {
     static let size = 56
     static let magic: UInt32 = 0x3142_5743  // "CWB1"
-    /// As with ``FileHeader/maxSequence``.
+    /// A plausibility limit, like ``FileHeader/maxSequence``.
     static let maxNumber = UInt64.max >> 1
 
     let sequence: UInt64
     let number: UInt64
     let incarnation: UInt64
     let offset: Int
-    /// Header and records, without the padding.
+    /// The length of the header and the records, without the padding.
     let length: Int
     let count: Int
     let highestTerm: UInt64
     let overlap: Int
-    /// Continued by the CRC of each record.
+    /// The header's CRC, which the CRC of each record continues.
     private(set) var checksum: UInt32 = 0
 
     init(
@@ -83,7 +83,7 @@ struct BatchHeader: Equatable {
         bytes.storeLittleEndian(checksum, at: 4)
     }
 
-    /// Reads ``size`` bytes; `nil` when they are no batch header of this file and place.
+    /// Reads ``size`` bytes; `nil` unless they are a batch header for this file and offset.
     init?(decoding bytes: UnsafeRawPointer, of file: FileHeader, at offset: Int) {
         guard bytes.loadLittleEndian(at: 0, as: UInt32.self) == Self.magic,
             bytes.loadLittleEndian(at: 8, as: UInt64.self) == file.sequence,
@@ -115,7 +115,7 @@ struct BatchHeader: Equatable {
     /// The batches with lower numbers were durable before this one was written.
     var durableBelow: UInt64 { number - UInt64(overlap) }
 
-    /// Where the next batch starts, counted from this one.
+    /// The distance from the start of this batch to the next.
     var paddedLength: Int { WALBlock.roundedUp(length) }
 }
 

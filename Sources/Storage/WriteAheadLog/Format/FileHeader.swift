@@ -16,11 +16,11 @@ struct FileHeader: Equatable {
     static let encodedSize = 36
     static let magic: UInt64 = 0x4C41_574E_4F52_4843  // "CHRONWAL"
     static let version: UInt32 = 2
-    /// No log gets as far; what says so was not written by one, and would not leave room to go on.
+    /// No real log reaches this sequence; a higher one is invalid, and could overflow.
     static let maxSequence = UInt64.max >> 1
 
     let sequence: UInt64
-    /// Continued by the CRC of each batch header.
+    /// The header's CRC, which the CRC of each batch header continues.
     let checksum: UInt32
 
     /// Writes the header into a block of zeros.

@@ -2,9 +2,9 @@
 ///
 /// | name | meaning |
 /// |---|---|
-/// | `<sequence>.wal` | part of the log, or prepared to be the next one |
-/// | `<sequence>.free` | nobody needs what it holds; to be recycled under a new sequence |
-/// | `<number>.new` | being filled with zeros; rubbish after a crash |
+/// | `<sequence>.wal` | part of the log, or prepared to be the next file |
+/// | `<sequence>.free` | released; to be recycled under a new sequence |
+/// | `<number>.new` | being filled with zeros; garbage after a crash |
 /// | `clean-shutdown` | where the log ended when it was closed |
 /// | `bounds.new` | the oldest and the newest file in use; see ``LogBounds`` |
 enum FileName {

@@ -1,7 +1,7 @@
 package import Bytes
 import Platform
 
-/// What a Raft group writes to the log that all groups of a node share.
+/// A record that a Raft group writes to the log that all groups of a node share.
 package struct WALRecord: Sendable {
     /// Never renumber: the values are on disk.
     package enum Kind: UInt8, Sendable, CaseIterable {
@@ -16,7 +16,7 @@ package struct WALRecord: Sendable {
     }
 
     package var group: UInt64
-    /// Tells a group from an earlier one of the same number.
+    /// Distinguishes a group from an earlier one with the same number.
     package var incarnation: UInt32
     package var kind: Kind
     package var term: UInt64
@@ -39,7 +39,7 @@ package struct WALRecord: Sendable {
         self.payload = payload
     }
 
-    /// Bytes it takes in the log.
+    /// The record's size in the log.
     package var encodedBytes: Int { WALRecordHeader.size + payload.count }
 }
 
@@ -101,7 +101,7 @@ package struct WALRecordHeader: Equatable, Sendable {
 
     /// Reads a header whose CRC was verified; `nil` when its kind is of a later format.
     init?(decoding header: UnsafeRawPointer) {
-        // Three bytes behind the kind are zero in this format.
+        // The three bytes after the kind are zero in this format.
         let found = header.loadLittleEndian(at: 36, as: UInt32.self)
         guard let kind = UInt8(exactly: found).flatMap(WALRecord.Kind.init) else { return nil }
         self.kind = kind

@@ -1,14 +1,14 @@
 import Bytes
 import Platform
 
-/// Reads the batches of one file and believes nothing that its CRC does not confirm.
+/// Reads the batches of one file, and trusts only bytes that pass their CRC.
 struct BatchScanner: ~Copyable {
     typealias RecordHandler = (WALRecordHeader, ByteSlice, WALPosition) throws -> Void
 
     enum Opened: ~Copyable {
         case scanner(BatchScanner)
         case unknownVersion(UInt32)
-        /// No intact header.
+        /// The file has no intact header.
         case damaged
     }
 
@@ -65,7 +65,7 @@ struct BatchScanner: ~Copyable {
         return at == batch.length ? batch : nil
     }
 
-    /// Hands out the records of a batch that ``intactBatch(at:)`` has just confirmed.
+    /// Passes each record of a batch that ``intactBatch(at:)`` has just verified to `body`.
     mutating func forEachRecord(
         of batch: BatchHeader,
         path: String,
@@ -80,7 +80,7 @@ struct BatchScanner: ~Copyable {
                 throw .file(error)
             }
             guard let bytes, let record = WALRecordHeader(decoding: bytes) else {
-                // Intact, so of a kind that a later version writes.
+                // The record is intact, so a later version must have written this kind.
                 throw .unsupportedFormat(file: path, version: FileHeader.version + 1)
             }
             let position = WALPosition(
@@ -101,7 +101,7 @@ struct BatchScanner: ~Copyable {
         }
     }
 
-    /// The first intact header of a batch not before `number` at or behind `offset`.
+    /// The first intact header at or after `offset` whose batch number is at least `number`.
     mutating func nextHeader(
         from number: UInt64,
         atOrBehind offset: Int

@@ -1,12 +1,12 @@
 import Bytes
 import Platform
 
-/// Says where the log ended when it was closed; gone while it is open.
+/// Records where the log ended when it was closed; the file is absent while the log is open.
 ///
-/// With it, whatever is missing at the end of the log is damage and not a torn tail. On disk, least
+/// If it exists, anything missing at the end of the log is damage, not a torn tail. On disk, least
 /// significant byte first: magic (8 bytes), sequence of the last file (8), end of the last batch in
-/// it (8), number of the next batch (8), the highest term of any record (8), CRC-32C of the 40 bytes
-/// before (4).
+/// it (8), number of the next batch (8), the highest term of any record (8), CRC-32C of the 40
+/// bytes before (4).
 struct CleanShutdownMarker: Equatable {
     private static let magic: UInt64 = 0x4C43_574E_4F52_4843  // "CHRONWCL"
     private static let size = 44

@@ -1,10 +1,10 @@
 import Bytes
 import Platform
 
-/// A part of a file in memory that moves towards its end.
+/// A window of a file in memory, which moves towards the file's end.
 ///
-/// As large as a read or the largest batch, whichever is more. Memory that somebody still holds a
-/// slice of is left to them and replaced, never written over.
+/// It is as large as one read or the largest batch, whichever is more. A block that a slice still
+/// refers to is replaced, never overwritten.
 struct FileWindow: ~Copyable {
     private static let readBytes = 1 << 20
 
@@ -26,7 +26,7 @@ struct FileWindow: ~Copyable {
         return UnsafeRawPointer(block.start + (offset - start))
     }
 
-    /// Bytes that ``bytes(at:_:)`` has just given, as a slice that keeps them.
+    /// The bytes that ``bytes(at:_:)`` has just returned, as a slice that keeps them alive.
     func slice(at offset: Int, _ length: Int) -> ByteSlice {
         block.slice(offset - start..<offset - start + length)
     }
@@ -38,7 +38,7 @@ struct FileWindow: ~Copyable {
         let wanted = WALBlock.roundedUp(offset + length - from)
         let held = from >= start ? WALBlock.roundedDown(max(0, start + count - from)) : 0
         move(to: from, keeping: held, capacity: wanted)
-        // Never past the end of the file by more than a block: direct reads come in blocks.
+        // Read at most one block past the end of the file; direct reads are whole blocks.
         let upTo = min(
             max(wanted, held + Self.readBytes),
             block.capacity,
@@ -51,7 +51,7 @@ struct FileWindow: ~Copyable {
         return offset + length <= start + count
     }
 
-    /// Begins at `offset`, with the bytes from there on that were read already.
+    /// Moves the window to `offset`, and keeps the bytes from there on that were already read.
     private mutating func move(to offset: Int, keeping held: Int, capacity: Int) {
         let isUsable = capacity <= block.capacity && isKnownUniquelyReferenced(&block)
         let least = min(Self.readBytes, max(size, WALBlock.size))

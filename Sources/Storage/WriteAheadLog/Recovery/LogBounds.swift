@@ -1,11 +1,11 @@
 import Bytes
 import Platform
 
-/// Which files the log must have, so that a missing oldest or newest one is noticed.
+/// Records which files the log must have, so that a missing oldest or newest one is noticed.
 ///
 /// Batch numbers reveal a missing file only between two others. The file `bounds.new` has one block
-/// for each end of the log, overwritten in place before what it states is relied on. A block that
-/// is missing or fails its CRC states nothing. On disk, least significant byte first:
+/// for each end of the log, which is overwritten in place before the log relies on its content. A
+/// block that is missing or fails its CRC is ignored. On disk, least significant byte first:
 ///
 ///     block 0: magic, oldest sequence (8 bytes each), CRC-32C (4)
 ///     block 1: magic, the five fields of ``Tail`` (8 bytes each), CRC-32C (4)
@@ -33,7 +33,7 @@ struct LogBounds: Equatable {
     var oldest: UInt64?
     var tail: Tail?
 
-    /// Reads what is intact of the bounds in `directory`.
+    /// Reads the intact blocks of the bounds in `directory`.
     static func read(_ files: FileSystem, _ directory: String) throws(FileError) -> LogBounds {
         let path = directory + "/" + FileName.bounds
         guard files.exists(path) else { return LogBounds() }

@@ -1,6 +1,6 @@
 import Platform
 
-/// What recovery found, before any file is changed; by default, an empty directory.
+/// The result of recovery, before any file is changed; the default is an empty directory.
 struct RecoveredLog {
     var files = RecoveredFiles()
     /// Where the next batch goes in the last live file; `nil` if a file has to be created for it.
@@ -11,11 +11,11 @@ struct RecoveredLog {
     ///
     /// A missing one stays in the bounds until the next release, so that each start reports it.
     var oldest: UInt64 = 1
-    /// The newest batches are lost; until another is written, only the bounds record that.
+    /// Whether the newest batches are lost; until another is written, only the bounds record that.
     var isEndLost = false
     /// Damaged files that hold no record: the clean-shutdown marker, and prepared files.
     var discarded: [String] = []
-    /// The headers of the batches behind a torn one, which were in flight with it.
+    /// The header positions of the batches after a torn one, which were in flight with it.
     var cut: [(file: WALFile, offset: Int)] = []
 
     /// Makes the directory ready for the next batch.
@@ -56,13 +56,13 @@ struct RecoveredLog {
             termLimit: configuration.termLimit(above: highestTerm)
         )
         let bounds = try writeBounds(tail, maker)
-        // After the bounds, since one of these may be the only proof of earlier damage.
+        // This follows the bounds, since a cut batch may be the only proof of earlier damage.
         try eraseCutBatches()
         try remove(FileName.cleanShutdown, maker)
         return ResumedLog(files: files, end: logEnd, bounds: bounds, tail: tail)
     }
 
-    /// Their numbers are used again, so they must be gone before the next batch is written.
+    /// Erases the cut batches before the next write, because their numbers are reused.
     private func eraseCutBatches() throws(FileError) {
         for (file, offset) in cut {
             try ZeroFill.run(file.file, from: offset, to: offset + WALBlock.size)
@@ -71,7 +71,8 @@ struct RecoveredLog {
         }
     }
 
-    /// A node must start on a full disk to delete topics, so it then runs without bounds.
+    /// Returns `nil` on a full disk, where a node must still start, without bounds, so that topics
+    /// can be deleted.
     private func writeBounds(
         _ tail: LogBounds.Tail,
         _ maker: FileMaker
@@ -98,6 +99,6 @@ struct ResumedLog {
     let end: LogEnd
     /// `nil` if the disk had no space for the file.
     let bounds: BoundsFile?
-    /// What the bounds say now.
+    /// The tail that the bounds currently record.
     let tail: LogBounds.Tail
 }

@@ -2,9 +2,9 @@ package import Bytes
 import Platform
 
 extension WALRecovery {
-    /// Reads the bytes of one file as recovery does, whatever they are.
+    /// Reads arbitrary bytes as recovery reads a file.
     ///
-    /// For fuzzing: never traps, and hands out only records whose CRCs are right.
+    /// It is meant for fuzzing: it never traps, and yields only records with correct CRCs.
     package static func scan(_ bytes: ByteSlice, onRecord: RecordHandler) {
         do {
             guard case .scanner(var scanner) = try BatchScanner.open(BytesAsFile(bytes)) else {
@@ -22,7 +22,7 @@ extension WALRecovery {
     }
 }
 
-/// A file that is memory.
+/// A file whose content is in memory.
 private final class BytesAsFile: File, @unchecked Sendable {
     // Unchecked: immutable.
     private let bytes: ByteSlice

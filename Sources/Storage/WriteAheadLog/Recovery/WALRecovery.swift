@@ -1,9 +1,9 @@
 package import Bytes
 import Platform
 
-/// What the log's directory held, ready to go on with.
+/// The files that recovery found in the log's directory.
 struct RecoveredFiles {
-    /// By rising sequence, never empty; the last is the one to go on in.
+    /// The files in use, by ascending sequence and never empty; writing continues in the last.
     var live: [WALFile] = []
     var next: [WALFile] = []
     var free: [String] = []
@@ -15,16 +15,15 @@ struct LogEnd {
     let file: WALFile
     let offset: Int
     let nextNumber: UInt64
-    /// Where the batches begin that no header calls durable; `offset` if the file has none.
+    /// The start of the batches that no header records as durable; `offset` if the file has none.
     let unconfirmed: Int
-    /// Of any record in the log.
+    /// The highest term of any record in the log.
     let highestTerm: UInt64
 
     /// Writes the unconfirmed batches again and makes them durable.
     ///
-    /// A process that was killed may have left them without an fdatasync, or with one that failed:
-    /// then they are in the kernel's cache as if they were on the disk, and a sync alone would not
-    /// bring them there.
+    /// A killed process may have left them without an fdatasync, or after a failed one. The
+    /// kernel's cache then treats them as written, so a sync alone would not persist them.
     func makeDurable() throws(FileError) {
         let piece = AlignedBlock.zeroed(min(1 << 20, max(WALBlock.size, offset - unconfirmed)))
         var at = unconfirmed
@@ -51,27 +50,27 @@ struct LogEnd {
 /// Records that were durable once and cannot be read any more.
 package struct WALDamage: Equatable, Sendable, CustomStringConvertible {
     package let file: String
-    /// Where in it the first of them began.
+    /// The offset in the file at which the first lost record began.
     package let offset: Int
-    /// None of them had a higher term, nor has any record before them.
+    /// No lost record and no earlier record has a higher term.
     package let highestTerm: UInt64
 
     package var description: String { "\(file) is damaged at byte \(offset)" }
 }
 
-/// Reads the log after a start, each file once, in order, and finds its end.
+/// Reads the log at startup, each file once and in order, and finds its end.
 ///
 /// | at the first batch that is not intact | it is |
 /// |---|---|
-/// | a later file goes on with exactly the number wanted here | the end of this file |
-/// | a header behind it, here or in a later file, calls it durable | damage |
+/// | a later file continues with exactly the expected number | the end of this file |
+/// | a later header, here or in a later file, records it as durable | damage |
 /// | the marker of a clean shutdown names another end | damage |
 /// | the ``LogBounds`` name a later batch, or a file that is missing or cut before here | damage |
-/// | nothing behind it but batches that overlapped it | the end of the log; none of them was acknowledged |
+/// | only batches that overlapped it follow | the end of the log; none of them was acknowledged |
 ///
-/// Damage is refused, unless there is somebody to tell: then reading goes on with the next intact
-/// batch. It is refused all the same where neither a later batch, the marker nor the bounds say how
-/// far terms had gone.
+/// Damage makes recovery fail, unless there is a damage handler; then reading continues with the
+/// next intact batch. Recovery still fails if neither a later batch, the marker nor the bounds give
+/// an upper limit on the lost terms.
 package struct WALRecovery: ~Copyable {
     package typealias RecordHandler = (WALRecordHeader, ByteSlice, WALPosition) throws -> Void
     typealias DamageHandler = (WALDamage) throws -> Void
@@ -82,12 +81,12 @@ package struct WALRecovery: ~Copyable {
         let path: String
         /// The end of the last batch found in it.
         var offset = WALBlock.size
-        /// Where its last batches begin, which no later header calls durable.
+        /// The offsets of the file's last batches, which no later header records as durable.
         var unconfirmed: [Int] = []
         var hasBatches = false
-        /// It has no intact header, so nothing in it can be made out.
+        /// Whether the file has no intact header, so that none of its batches can be verified.
         var isUnreadable = false
-        /// All of it was searched, and has not even the header of a batch that is still to come.
+        /// Whether the whole file was searched without finding even the header of a later batch.
         var isBlank = false
     }
 
@@ -99,11 +98,11 @@ package struct WALRecovery: ~Copyable {
     private let onDamage: DamageHandler?
     private let onRecord: RecordHandler
     private var expected: UInt64?
-    /// Of the batch before the expected one.
+    /// The incarnation of the batch before the expected one.
     private var incarnation: UInt64?
     private var highestTerm: UInt64 = 0
     private var places: [Place] = []
-    /// Damage that was found, but not yet what is behind it.
+    /// Damage that has been found while the next intact batch has not.
     private var damage: (path: String, offset: Int)?
     private var marker: CleanShutdownMarker?
     private var bounds = LogBounds()
@@ -175,9 +174,10 @@ package struct WALRecovery: ~Copyable {
         return found
     }
 
-    /// Where the next batch goes; `nil`: into a new file.
+    /// The index of the file in which writing continues; `nil` for a new file.
     ///
-    /// After a lost end the remains stay before it, so that each start reports the damage again.
+    /// After a lost end, the damaged remains stay before that file, so that each start reports the
+    /// damage again.
     private func placeToContinue() throws(WALError) -> Int? {
         guard found.isEndLost else {
             if let unreadable = places[lastPlace...].first(where: \.isUnreadable) {
@@ -194,7 +194,7 @@ package struct WALRecovery: ~Copyable {
 
     private func path(of sequence: UInt64) -> String { directory + "/" + FileName.log(sequence) }
 
-    /// No later file has a batch; `nil` if neither the marker nor the bounds are there to say so.
+    /// The sequence after which no file has a batch; `nil` without both the marker and the bounds.
     private var newestInUse: UInt64? {
         [marker?.sequence, bounds.tail?.sequence].compactMap { $0 }.max()
             .map { min($0, FileHeader.maxSequence) }
@@ -215,7 +215,7 @@ package struct WALRecovery: ~Copyable {
         }
     }
 
-    /// The last place with batches; the first if none has.
+    /// The index of the last file with batches; 0 if none has any.
     private var lastPlace: Int { places.lastIndex { $0.hasBatches } ?? 0 }
 
     private var isAtMarker: Bool {
@@ -244,15 +244,15 @@ package struct WALRecovery: ~Copyable {
                 return
             }
             try note(damageIn: path, at: 0)
-            // Kept in its turn, so that it is given back with its neighbours.
+            // Keep the file in sequence, so that it is released with its neighbours.
             let header = FileHeader(sequence: sequence, checksum: 0)
             let place = WALFile(file, header: header, capacity: WALBlock.size)
             places.append(Place(file: place, path: path, isUnreadable: true))
         }
     }
 
-    /// Reads the last of the places as far as it goes on where the one before ended; whatever else
-    /// is in it lies behind damage.
+    /// Reads the last opened file for as long as it continues the previous file; anything else in
+    /// it comes after damage.
     private mutating func readOn(_ scanner: inout BatchScanner) throws {
         let index = places.count - 1
         guard let first = try scanner.intactBatch(at: WALBlock.size),
@@ -261,14 +261,15 @@ package struct WALRecovery: ~Copyable {
             if let marker, places[index].file.sequence > marker.sequence { return }
             let header = try scanner.nextHeader(from: expected ?? 0, atOrBehind: WALBlock.size)
             places[index].isBlank = header == nil
-            // Empty, or with a torn batch: the next file or the end of the search will tell.
+            // The file is empty or has a torn batch; the next file or the end of the search decides
+            // which.
             guard let header, try scanner.intactBatch(at: header.offset) != nil else { return }
             for place in min(lastPlace, index)..<index { try search(place) }
             try search(index, &scanner)
             return
         }
         if index > 0 && !places[index - 1].hasBatches && !places[index - 1].isUnreadable {
-            // An empty file is never left behind.
+            // The writer never leaves an empty file, so this is damage.
             try note(damageIn: places[index - 1].path, at: places[index - 1].offset)
         }
         var next = Optional(first)
@@ -313,15 +314,17 @@ package struct WALRecovery: ~Copyable {
 
     // MARK: Overlapping batches
 
-    /// Whether it seems to come next, but overlapped another batch than the one before it.
+    /// Whether a batch has the expected number, but overlapped a different batch than its
+    /// predecessor.
     ///
-    /// A start erases such batches. This covers one whose erasure a failed fdatasync has lost.
+    /// Startup erases such batches. This check covers an erasure that a failed fdatasync has lost.
     private func isLeftOver(_ batch: BatchHeader, _ index: Int) -> Bool {
         batch.overlap > 0 && batch.number == expected && batch.incarnation != incarnation
             && places[index].hasBatches
     }
 
-    /// Whether it was written beside the expected batch, and nothing says that that became durable.
+    /// Whether a batch overlapped the expected batch, and nothing records the expected batch as
+    /// durable.
     private func isBehindTornBatch(
         _ header: BatchHeader,
         _ index: Int,
@@ -349,7 +352,7 @@ package struct WALRecovery: ~Copyable {
         try search(index, &scanner)
     }
 
-    /// Takes the batches behind the end that was found in a file; there are none without damage.
+    /// Reads the batches after the apparent end of a file, which exist only after damage.
     private mutating func search(_ index: Int, _ scanner: inout BatchScanner) throws {
         var at = places[index].offset
         while let header = try scanner.nextHeader(from: expected ?? 0, atOrBehind: at) {
@@ -368,7 +371,7 @@ package struct WALRecovery: ~Copyable {
                 try note(damageIn: path, at: offset)
             }
             guard let intact else {
-                // What lies behind was durable, so this batch was.
+                // A later batch was durable, so this batch was too.
                 highestTerm = max(highestTerm, header.highestTerm)
                 expected = header.number + 1
                 places[index].offset = header.offset + header.paddedLength
@@ -382,8 +385,8 @@ package struct WALRecovery: ~Copyable {
         }
     }
 
-    /// Where to report batches that are missing before a place: in the first file that is absent on
-    /// the way there, or else behind the last batch found.
+    /// Where to report batches that are missing before a file: in the first absent file before it,
+    /// or else after the last batch found.
     private func endOfKnownBatches(before index: Int) -> (path: String, offset: Int) {
         let known = places[lastPlace]
         let next = known.file.sequence + 1
@@ -393,8 +396,10 @@ package struct WALRecovery: ~Copyable {
         return (path(of: next), 0)
     }
 
-    /// Whether it may be the batch a crash interrupted, here or at the start of the next file; not
-    /// there if this one has none, because an empty file is never left behind.
+    /// Whether a crash may have interrupted this batch, in this file or at the start of the next.
+    ///
+    /// It cannot be in the next file if this one has no batch, because the writer never leaves an
+    /// empty file.
     private func isTorn(_ header: BatchHeader, _ index: Int) -> Bool {
         header.offset == places[index].offset
             && (expected == nil ? index == lastPlace : header.number == expected)
@@ -412,7 +417,7 @@ package struct WALRecovery: ~Copyable {
         try reportDamage()
     }
 
-    /// The log ends before the marker of its clean shutdown.
+    /// Handles a log that ends before the position in its clean-shutdown marker.
     private mutating func skip(to marker: CleanShutdownMarker) throws(WALError) {
         guard onDamage != nil, marker.nextNumber > expected ?? 1 else { throw missingEnd }
         guard let index = readablePlace(marker.sequence) else {
@@ -444,7 +449,8 @@ package struct WALRecovery: ~Copyable {
         places.contains { $0.hasBatches && $0.file.sequence > sequence }
     }
 
-    /// Where batches are missing that the bounds prove or permit; `nil` if none are.
+    /// The position of the first missing batch that the bounds prove or allow for; `nil` if none is
+    /// missing.
     private func firstLost(before tail: LogBounds.Tail) throws -> (path: String, offset: Int)? {
         // Bounds that a later batch contradicts are an old copy, and prove nothing.
         guard !hasBatches(behind: tail.sequence) else { return nil }
@@ -468,7 +474,7 @@ package struct WALRecovery: ~Copyable {
         return place.offset + length > scanner.size
     }
 
-    /// An unknown number of batches is lost, none with a term above `term`.
+    /// Records the loss of an unknown number of final batches, none with a term above `term`.
     private mutating func loseEnd(
         in path: String,
         at offset: Int,

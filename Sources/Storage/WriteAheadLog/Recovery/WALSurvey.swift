@@ -1,13 +1,13 @@
 package import Bytes
 package import Platform
 
-/// Reads the log of a stopped node as a start does, but past all damage; writes nothing.
+/// Reads the log of a stopped node as startup does, but continues past all damage; writes nothing.
 package final class WALSurvey {
     /// Files that are damaged although no record is lost.
     package private(set) var damagedHeaders: [String] = []
     /// Damaged files that hold no record, and that the log can do without.
     package private(set) var dispensable: [String] = []
-    /// Whether the file that names the oldest and the newest file is there but incomplete.
+    /// Whether the bounds file exists but is incomplete.
     package private(set) var hasDamagedBounds = false
 
     private let directory: String
@@ -19,15 +19,15 @@ package final class WALSurvey {
         self.files = files
     }
 
-    /// Whether the log makes files of that name.
+    /// Whether the log creates files with that name.
     package static func isOwnFile(_ name: String) -> Bool {
         FileName.sequence(of: name) != nil || name == FileName.cleanShutdown
             || name.hasSuffix(".free") || name.hasSuffix(".new")
     }
 
-    /// Reports every intact record and every place where records are lost, in log order.
+    /// Reports every intact record and every position where records are lost, in log order.
     ///
-    /// - Throws: For errors that are no damage, such as a file of a later version.
+    /// - Throws: Errors other than damage, such as a file of a later version.
     package func run(
         onDamage: @escaping (WALDamage) -> Void,
         onRecord: WALRecovery.RecordHandler
@@ -101,9 +101,10 @@ private final class SalvagingFileSystem: FileSystem, @unchecked Sendable {
     }
 }
 
-/// Reads blocks that the device cannot read as zeros, and corrects one wrong byte in the header.
+/// Reads unreadable blocks as zeros, and corrects one wrong byte in the header.
 ///
-/// Every checksum in the file continues the header's, so that byte would cost the whole file.
+/// Every checksum in the file continues the header's, so that byte would otherwise lose the whole
+/// file.
 private final class SalvagingFile: File, @unchecked Sendable {
     // Unchecked: immutable once initialized.
     private let base: File
