@@ -1,4 +1,13 @@
 extension [UInt8] {
+    /// `nil` unless the text is pairs of hexadecimal digits.
+    package init?(hexadecimal text: some Collection<UInt8>) {
+        let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+        guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
+        self = stride(from: 0, to: digits.count, by: 2).map {
+            UInt8(digits[$0] << 4 | digits[$0 + 1])
+        }
+    }
+
     /// In lower case.
     package var hexadecimal: String {
         let digit = { (value: UInt8) in value + (value < 10 ? 0x30 : 0x57) }

@@ -1,3 +1,4 @@
+import Bytes
 import Security
 
 extension ServerSettings {
@@ -100,11 +101,10 @@ extension ServerConfiguration {
             expected: "\(2 * Self.keyBytes) hexadecimal digits, as from `openssl rand -hex 32`"
         )
         let text = try file.onlyLine(readFile).filter { !$0.properties.isWhitespace }
-        let digits = text.compactMap { UInt8(String($0), radix: 16) }
-        guard digits.count == text.count, digits.count == 2 * Self.keyBytes else {
+        guard let key = [UInt8](hexadecimal: String(text).utf8), key.count == Self.keyBytes else {
             throw file.error("holds no key")
         }
-        return (0..<Self.keyBytes).map { digits[2 * $0] << 4 | digits[2 * $0 + 1] }
+        return key
     }
 
     /// What is wrong with those files.

@@ -1,3 +1,4 @@
+import Bytes
 import COpenSSL
 
 /// Writes a name in the form of RFC 2253 as Java's `X500Principal` does, since Kafka's ACLs and
@@ -45,7 +46,7 @@ enum DistinguishedName {
                 .map { "\(label)=\($0)" }
         }
         return allocated { i2d_ASN1_PRINTABLE(value, $0) }.map { der in
-            "\(label)=#" + der.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+            "\(label)=#" + der.hexadecimal
         }
     }
 

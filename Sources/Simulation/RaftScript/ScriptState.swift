@@ -1,3 +1,4 @@
+import Bytes
 import Platform
 import Raft
 
@@ -237,12 +238,5 @@ extension ConfigurationChange.Step.Kind {
         case .update: 2
         case .addLearner: 3
         }
-    }
-}
-
-extension [UInt8] {
-    var hexadecimal: String {
-        let digits = Array<Character>("0123456789abcdef")
-        return String(flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] })
     }
 }

@@ -15,23 +15,7 @@ enum CodecLines {
     }
 
     private static func respond(_ name: String, _ hexadecimal: Substring) -> String? {
-        let digits = hexadecimal.utf8.compactMap { digit(Int($0)) }
-        guard digits.count == hexadecimal.utf8.count, digits.count % 2 == 0 else { return nil }
-        let bytes = stride(from: 0, to: digits.count, by: 2).map { place in
-            UInt8(digits[place] << 4 | digits[place + 1])
-        }
-        return MessageCatalog.reencoded(name, ByteSlice(bytes)).map { encoded in
-            encoded.array.map { byte in
-                String(byte >> 4, radix: 16) + String(byte & 15, radix: 16)
-            }.joined()
-        }
-    }
-
-    private static func digit(_ byte: Int) -> Int? {
-        switch byte {
-        case 48...57: byte - 48
-        case 97...102: byte - 87
-        default: nil
-        }
+        guard let bytes = [UInt8](hexadecimal: hexadecimal.utf8) else { return nil }
+        return MessageCatalog.reencoded(name, ByteSlice(bytes))?.array.hexadecimal
     }
 }

@@ -1,3 +1,4 @@
+import Bytes
 import JSONParsing
 
 /// Turns JSON into Avro's binary encoding.

@@ -1,3 +1,4 @@
+import Bytes
 import JSONParsing
 
 /// The logical types of `bytes` and `fixed`, whose bytes are not the text that a person means.

@@ -84,6 +84,6 @@ final class ConsoleSessions: Sendable {
     func end(_ secrets: Secrets) { sessions.withLock { $0[secrets.digest] = nil } }
 
     private func secret() -> String {
-        random.bytes(30).map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined()
+        random.bytes(30).hexadecimal
     }
 }
