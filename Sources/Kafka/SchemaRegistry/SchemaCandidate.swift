@@ -11,6 +11,10 @@ struct SchemaCandidate {
     let config: RegistryConfig
     /// Those that are not deleted, oldest first.
     let versions: [StoredVersion]
+    /// The content, with the latest version's metadata and rules where it has none.
+    ///
+    /// Clients apply the rules, such as encryption: a version must not lose them by omission.
+    private let inheriting: SchemaContent
     /// Of the text as it was sent, and as it would be stored.
     private let fingerprints: [[UInt8]]
     private let settings: RegistrySettings
@@ -29,6 +33,10 @@ struct SchemaCandidate {
         )
         config = RegistryConfig(of: subject, in: settings.state)
         versions = settings.state.versions(of: subject)
+        var next = content
+        next.metadata = content.metadata ?? versions.last?.content.metadata
+        next.ruleSet = content.ruleSet ?? versions.last?.content.ruleSet
+        inheriting = next
         (text, fingerprints) = try index.form(
             of: content,
             normalized: settings.request.flag("normalize") || config.normalizes,
@@ -117,14 +125,6 @@ struct SchemaCandidate {
     }
 
     // MARK: Metadata and rules
-
-    /// Clients apply the rules, such as encryption: a version must not lose them by omission.
-    private var inheriting: SchemaContent {
-        var next = content
-        next.metadata = content.metadata ?? versions.last?.content.metadata
-        next.ruleSet = content.ruleSet ?? versions.last?.content.ruleSet
-        return next
-    }
 
     /// With the metadata and the rules that the next version would have.
     func completed() throws(RegistryError) -> SchemaContent {
