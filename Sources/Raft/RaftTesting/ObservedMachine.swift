@@ -2,7 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 
-/// What all replicas of a trial have answered so far, and the first rule that was broken.
+/// The results that the replicas of a trial have returned so far, and the first violation.
 final class TrialLedger: @unchecked Sendable {
     // Unchecked: a simulation runs on one thread.
     let seed: UInt64
@@ -30,7 +30,7 @@ final class TrialLedger: @unchecked Sendable {
     }
 }
 
-/// A state machine under trial.
+/// Wraps the state machine under test and records its results.
 final class ObservedMachine<Machine: StateMachine>: StateMachine {
     private let machine: Machine
     private let ledger: TrialLedger

@@ -2,40 +2,41 @@ public import Bytes
 public import Raft
 public import RaftRuntime
 
-/// Tries a state machine out on a simulated cluster: the library as it ships, on simulated machines
-/// with simulated disks and a simulated network, in virtual time.
+/// Tests a state machine on a simulated cluster.
 ///
-/// Commands are proposed while power fails, the network is cut and logs are compacted; then
-/// everything is mended and the replicas are compared. One seed is one run, to the last event.
+/// The trial runs the real library on simulated machines, disks and a simulated network, in virtual
+/// time. It proposes commands while power fails, the network is partitioned and logs are compacted.
+/// Then it heals all faults and compares the replicas. A seed determines every event of a run.
 ///
-/// What is held against the state machine:
+/// The state machine must follow these rules:
 ///
 /// | rule | because |
 /// |---|---|
-/// | the same entry has the same answer on every replica, also when it is applied again after a restart | entries are all that replicas share |
-/// | `lastApplied` is the last entry applied, or the last one of the snapshot restored | Raft goes on from there |
-/// | replicas that applied the same have the same snapshot, to the byte | it is how they are compared |
-/// | a snapshot restored makes the same snapshot again | nothing may be missing from it |
+/// | an entry has the same result on every replica, also when it is applied again after a restart | replicas share nothing but entries |
+/// | `lastApplied` is the index of the last applied entry, or of the restored snapshot | Raft continues from there |
+/// | replicas that applied the same entries have byte-identical snapshots | replicas are compared by their snapshots |
+/// | a restored snapshot produces the same snapshot again | a snapshot must contain the whole state |
 public struct StateMachineTrial<Machine: StateMachine>: Sendable {
-    /// Replicas, 1 to 7.
+    /// The number of replicas, from 1 to 7.
     public var replicas = 3
-    /// Commands proposed, each until it is acknowledged.
+    /// The number of commands; each is retried until it is acknowledged.
     public var commands = 200
-    /// Every so many commands, on average, something fails or a log is compacted; 0: never.
+    /// The average number of commands between faults or compactions; 0 disables them.
     public var commandsPerFault = 8
-    /// Gives each replica a storage of yours in place of the host's write-ahead log.
+    /// A fixture whose storage each replica uses instead of the host's write-ahead log.
     ///
-    /// It is reopened after every power cut. One that cannot be reopened survives them whole.
+    /// The storage is reopened after every power cut. A storage that cannot be reopened keeps all
+    /// its data.
     public var storage: RaftLogStorageFixture?
 
     let make: @Sendable () -> Machine
     let command: @Sendable (UInt64) -> ByteSlice
 
-    /// A trial of the state machines that `stateMachine` makes.
+    /// Creates a trial of the state machines that `stateMachine` returns.
     ///
     /// - Parameters:
-    ///   - stateMachine: Makes an empty one.
-    ///   - command: Makes a command from a random number.
+    ///   - stateMachine: Creates an empty state machine.
+    ///   - command: Creates a command from a random number.
     public init(
         stateMachine: @escaping @Sendable () -> Machine,
         command: @escaping @Sendable (UInt64) -> ByteSlice
@@ -44,11 +45,11 @@ public struct StateMachineTrial<Machine: StateMachine>: Sendable {
         self.command = command
     }
 
-    /// Plays one history, on the calling thread, and comes back when it is over.
+    /// Runs one simulation on the calling thread, and returns when it is over.
     ///
-    /// - Parameter seed: All of the history follows from it.
-    /// - Returns: What happened.
-    /// - Throws: The first rule that was broken.
+    /// - Parameter seed: The seed, which determines the whole run.
+    /// - Returns: The statistics of the run.
+    /// - Throws: The first violation.
     @discardableResult
     public func run(seed: UInt64) throws(TrialViolation) -> TrialReport {
         precondition((1...7).contains(replicas), "a trial of \(replicas) replicas")
@@ -57,26 +58,26 @@ public struct StateMachineTrial<Machine: StateMachine>: Sendable {
     }
 }
 
-/// What happened in a trial.
+/// The statistics of one run of a trial.
 public struct TrialReport: Equatable, Sendable {
     public internal(set) var acknowledged = 0
-    /// Entries in the log, Raft's own among them.
+    /// The number of log entries, including Raft's no-ops and configuration entries.
     public internal(set) var entries = 0
     public internal(set) var powerCuts = 0
     public internal(set) var partitions = 0
     public internal(set) var compactions = 0
-    /// Folded from all events: equal for equal histories.
+    /// A hash of all events, which is equal for identical runs.
     public internal(set) var trace = ""
 }
 
-/// Which rule a state machine broke.
+/// A rule that a state machine violated.
 public enum TrialViolation: Error, Equatable, Sendable, CustomStringConvertible {
     case answersDiffer(seed: UInt64, index: LogIndex)
     case lastAppliedIsWrong(seed: UInt64, index: LogIndex, found: LogIndex)
     case statesDiffer(seed: UInt64, index: LogIndex)
     case snapshotIsIncomplete(seed: UInt64, index: LogIndex)
     case snapshotFailed(seed: UInt64, reason: String)
-    /// A majority was there and nothing was committed: the replicas fail.
+    /// The cluster made no progress although a majority was running, so the replicas are failing.
     case isStuck(seed: UInt64, reason: String)
 
     public var description: String {

@@ -4,7 +4,7 @@ import RaftRuntime
 import RaftTransport
 import Simulator
 
-/// One simulated machine of a trial: a disk that outlives it, and its life of now.
+/// One simulated machine of a trial: its disk, which survives restarts, and its current process.
 final class TrialNode<Machine: StateMachine>: @unchecked Sendable {
     // Unchecked: a simulation runs on one thread.
     typealias Group = RaftGroup<ObservedMachine<Machine>>
@@ -77,7 +77,8 @@ final class TrialNode<Machine: StateMachine>: @unchecked Sendable {
         in host: RaftHost,
         on loop: EventLoop
     ) async throws(RaftHostError) -> Group {
-        // Before it was durable nobody heard of it.
+        // A group whose creation was not durable was never visible, so it is safe to create it
+        // again.
         let isKnown = await host.dormantGroups.contains(Self.group)
         let (id, voters) = (Self.group, addresses.keys.sorted())
         guard let storage = try openStorage(on: loop) else {

@@ -4,11 +4,11 @@ import Raft
 import RaftRuntime
 import Simulator
 
-/// The cluster of a trial, its client and its misfortunes.
+/// The cluster of a trial, with its client and its faults.
 final class TrialWorld<Machine: StateMachine> {
     typealias Node = TrialNode<Machine>
 
-    /// What is wrong with the cluster right now; one thing at a time, so that a majority is there.
+    /// The current fault; there is only one at a time, so that a majority stays available.
     private enum Fault {
         case none
         case powerCut(Int, until: Int64)
@@ -86,7 +86,7 @@ final class TrialWorld<Machine: StateMachine> {
         throw .isStuck(seed: ledger.seed, reason: "no command is acknowledged")
     }
 
-    /// Asks a node something; `nil` when it is down or does not answer in time.
+    /// Runs `body` on a node, and returns `nil` if the node is down or the call times out.
     private func ask<Value: Sendable>(
         _ node: Node,
         _ body: @escaping @Sendable (Node.Group) async -> Value
@@ -98,7 +98,7 @@ final class TrialWorld<Machine: StateMachine> {
         return response.value
     }
 
-    // MARK: Misfortunes
+    // MARK: Faults
 
     private func meetFaults() {
         endFault()
@@ -125,7 +125,7 @@ final class TrialWorld<Machine: StateMachine> {
         }
     }
 
-    /// Leaves it somewhere in the middle.
+    /// Starts a compaction and runs it only partway.
     private func beginCompaction(_ node: Node) {
         guard let group = node.group, let loop = node.loop else { return }
         Task(executorPreference: loop) { _ = await group.isCompacted() }
@@ -147,7 +147,7 @@ final class TrialWorld<Machine: StateMachine> {
 
     private func heal() { endFault(now: true) }
 
-    // MARK: The end
+    // MARK: Final checks
 
     private func compare() throws(TrialViolation) {
         for _ in 0..<300 {
@@ -181,7 +181,7 @@ final class TrialWorld<Machine: StateMachine> {
     }
 }
 
-/// What a task of the simulation has found.
+/// The result of a task in the simulation.
 private final class PendingResult<Value>: @unchecked Sendable {
     // Unchecked: a simulation runs on one thread.
     var value: Value?

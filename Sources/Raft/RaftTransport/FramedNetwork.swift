@@ -2,17 +2,17 @@ import Platform
 import Raft
 public import RaftRuntime
 
-/// Reaches the other nodes by length-prefixed frames over TCP, in the clear: for networks that are
-/// trusted.
+/// A network that sends length-prefixed frames over plaintext TCP, for trusted networks only.
 ///
-/// `FramedTLSNetwork`, of the product `RaftTLS`, is the same with mutual TLS.
+/// `FramedTLSNetwork`, in the product `RaftTLS`, adds mutual TLS.
 public struct FramedNetwork: RaftNetwork {
     private let listenAddress: String
 
-    /// A network of nodes that listen and dial.
+    /// Creates a network in which this node listens on an address and dials its peers.
     ///
-    /// - Parameter listenAddress: `host:port`, `[v6]:port` or `:port` for all interfaces; with port
-    ///   0 the system chooses one, which ``RaftHost/address`` tells.
+    /// - Parameter listenAddress: `host:port`, `[v6]:port`, or `:port` for all interfaces. With
+    ///   port
+    ///   0 the system chooses a port, which ``RaftHost/address`` reports.
     public init(listen listenAddress: String) { self.listenAddress = listenAddress }
 
     public func makeTransport(for seat: HostSeat) throws(RaftHostError) -> any HostTransport {

@@ -4,22 +4,22 @@ package import Raft
 package import RaftRuntime
 import Synchronization
 
-/// The wire between Chronik nodes: length-prefixed frames over TCP.
+/// The transport between Chronik nodes: length-prefixed frames over TCP.
 ///
-/// Each node dials its own connections, one for each peer and stream, and only sends on them; what
-/// the peer has to say comes on the connections it dialed. So no two nodes can dial each other at
-/// once and have to agree on which connection stays, a connection that one side alone believes in
-/// harms nobody, and bulk on one stream never stands before another's frames.
+/// Each node dials its own connections, one per peer and stream, and only sends frames on them. The
+/// peer's frames arrive on the connections that the peer dialed. So two nodes that dial each other
+/// at once need not agree on which connection to keep, a half-open connection is harmless, and bulk
+/// data on one stream never delays the frames of another.
 ///
 /// | call | allowed |
 /// |---|---|
 /// | ``setPeers(_:)``, ``setDirectories(_:)`` | at any time, from any thread |
 /// | ``start(_:delegate:http2:)`` | once |
-/// | ``send(_:to:)`` | from any thread; before the start and after the end nothing is sent |
+/// | ``send(_:to:)`` | from any thread; nothing is sent before the start or after the stop |
 /// | ``stop()`` | once, after the start |
 package final class FramedTransport: RaftTransport {
     private struct PeerStreams {
-        /// By the number of the stream.
+        /// Indexed by the stream's raw value.
         let streams: [OutgoingStream]
     }
 
@@ -35,7 +35,7 @@ package final class FramedTransport: RaftTransport {
         var peers: [ReplicaID: PeerStreams] = [:]
         var generator: SeededGenerator
         var running: Running?
-        /// How many peers have been given loops.
+        /// The number of peers that have been assigned to loops.
         var placed = 0
     }
 
@@ -48,10 +48,10 @@ package final class FramedTransport: RaftTransport {
     private let table = StreamTable()
 
     /// - Parameters:
-    ///   - configuration: Who the node is, and limits.
-    ///   - loops: Where connections live, spread evenly; it listens on the first.
-    ///   - generator: Draws the waits between attempts.
-    ///   - metrics: Where it registers its counters, so one transport a registry.
+    ///   - configuration: The node's identity and the transport's limits.
+    ///   - loops: The loops over which connections are spread evenly; the listener is on the first.
+    ///   - generator: Randomizes the backoff between connection attempts.
+    ///   - metrics: The registry for the counters, which only one transport may use.
     package init(
         _ configuration: FramedTransportConfiguration,
         loops: [EventLoop],
@@ -76,18 +76,19 @@ package final class FramedTransport: RaftTransport {
         stream.send(frame)
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
-    /// Listens, and connects to the peers.
+    /// Starts listening, and connects to the peers.
     ///
     /// Must run on the first of the loops.
     ///
     /// - Parameters:
-    ///   - delegate: Kept until ``stop()``.
-    ///   - http2: Takes connections that speak HTTP/2, and what was read of them: nothing in the
-    ///     clear. Behind a stage it is those whose TLS is going to; that is the taker's then.
-    /// - Returns: Where it listens, with the port the system chose if 0 was asked for.
-    /// - Throws: When it cannot listen there.
+    ///   - delegate: Retained until ``stop()``.
+    ///   - http2: Takes over HTTP/2 connections, with the bytes already read (none in plaintext).
+    ///     With a stage, it gets the connections whose TLS hello offers HTTP/2, and must perform
+    ///     their TLS handshake itself.
+    /// - Returns: The listening address, with the port that the system chose if 0 was requested.
+    /// - Throws: An error if the transport cannot listen on its address.
     package func start(
         delegate: any RaftTransportDelegate,
         http2: (@Sendable (AcceptedConnection, ByteSlice) -> Void)? = nil
@@ -119,7 +120,7 @@ package final class FramedTransport: RaftTransport {
         return listener.address
     }
 
-    /// Closes every connection; when it returns the delegate is not called any more.
+    /// Closes every connection; the delegate is not called after this returns.
     package func stop() async {
         let (running, peers) = state.withLock { state in
             defer {
@@ -137,10 +138,10 @@ package final class FramedTransport: RaftTransport {
         for connection in running.inbound.close() { await connection.end() }
     }
 
-    /// The other nodes and where they listen.
+    /// Sets the other nodes and their addresses.
     ///
-    /// Connections to and of those that are no longer there are closed; a new address is dialed
-    /// at once.
+    /// Connections to and from nodes that are not listed are closed, and a new address is dialed at
+    /// once.
     package func setPeers(_ addresses: [ReplicaID: SocketAddress]) {
         var addresses = addresses
         addresses[configuration.identity.node] = nil
@@ -170,8 +171,10 @@ package final class FramedTransport: RaftTransport {
         }
     }
 
-    /// The data directories that the cluster knows the other nodes with: who comes with one of them
-    /// is that node, whoever went by its id before.
+    /// Sets the data directory id that the cluster has recorded for each other node.
+    ///
+    /// A caller with the recorded directory is the real node, and replaces any other that used its
+    /// id.
     package func setDirectories(_ directories: [ReplicaID: String]) {
         let inbound = state.withLock { state in
             state.directories = directories
@@ -180,7 +183,7 @@ package final class FramedTransport: RaftTransport {
         inbound?.setDirectories(directories)
     }
 
-    /// Makes the streams to a peer and starts them, on loops next to those of the peer before.
+    /// Creates and starts the streams to a peer, shifted by one loop from the previous peer's.
     private func make(
         _ peer: ReplicaID,
         _ address: SocketAddress,
@@ -223,7 +226,7 @@ package final class FramedTransport: RaftTransport {
     }
 }
 
-/// Takes connections in and gives each a loop.
+/// Accepts connections and assigns each to a loop.
 private actor Acceptor: LoopActor {
     nonisolated let loop: EventLoop
 

@@ -2,34 +2,34 @@ package import Platform
 package import Raft
 package import RaftRuntime
 
-/// Who the node is and what its transport may use.
+/// The node's identity, and the limits and options of its transport.
 package struct FramedTransportConfiguration: Sendable {
     package var identity: NodeIdentity
     package var listenAddress: SocketAddress
-    /// The longest frame sent or taken, header and all.
+    /// The maximum size of a sent or received frame, including its header.
     ///
-    /// A frame of messages ends after a mebibyte, so this bounds a single message.
+    /// A frame of messages ends after one mebibyte, so this effectively limits a single message.
     package var maxFrameBytes = 66 << 20
-    /// What may wait to be sent to a peer on one stream; what does not fit is dropped.
+    /// The maximum bytes queued per peer and stream; frames that do not fit are dropped.
     package var maxQueuedBytes = 64 << 20
     package var maxQueuedFrames = 16_384
     package var connectNanoseconds = Int64.seconds(2)
-    /// From the connection to the end of the handshake.
+    /// The timeout from connecting to the end of the handshake.
     package var handshakeNanoseconds = Int64.seconds(5)
-    /// Something is sent at least this often, and its receipt at most.
+    /// The keep-alive interval, which is also the minimum interval between receipts.
     package var keepAliveNanoseconds = Int64.seconds(1)
-    /// A connection on which nothing moves for so long is closed.
+    /// The time without progress after which a connection is closed.
     package var stallNanoseconds = Int64.seconds(5)
-    /// The wait after the first failed attempt; it doubles with each further one.
+    /// The backoff after the first failed attempt, which doubles with each further failure.
     package var minBackoffNanoseconds = Int64.milliseconds(20)
     package var maxBackoffNanoseconds = Int64.seconds(1)
-    /// Accepted connections that have not said who they are; one more closes the oldest.
+    /// The maximum number of accepted connections in their handshake; one more closes the oldest.
     package var maxUnfinishedHandshakes = 256
-    /// What stands between the sockets and the frames; without one, frames are sent in the clear.
+    /// A layer such as TLS between sockets and frames; without one, frames are sent in plaintext.
     package var stage: (any StreamStage)?
-    /// What peers prove in the handshake, behind the stage if there is one.
+    /// The secret that peers must prove in the handshake, inside the stage if there is one.
     package var secret: (any PeerSecret)?
-    /// Answers a ``MemberCall``; without one, such calls are refused.
+    /// Serves ``MemberCall``s; if it is `nil`, such calls are refused.
     package var members: (any MemberService)?
     /// Checks each peer's data directory; without it any is admitted.
     package var verifier: (any PeerVerifier)?
@@ -40,13 +40,14 @@ package struct FramedTransportConfiguration: Sendable {
     }
 }
 
-/// A stage between a socket and what is said on it, TLS for one: takes a socket and gives one.
+/// A layer, such as TLS, that wraps a socket in another socket.
 ///
-/// Called on the socket's loop, and given the time of a handshake. With a stage, connections that
+/// It is called on the socket's loop, within the handshake timeout. With a stage, connections that
 /// do not begin with a TLS record are refused.
 package protocol StreamStage: Sendable {
     func dialed(_ socket: Socket, to peer: ReplicaID) async throws -> Socket
     func accepted(_ socket: Socket) async throws -> Socket
-    /// Throws unless the other side of an accepted socket may call itself `peer`, as it does.
+    /// Throws unless the other side of an accepted socket is entitled to the id `peer` that it
+    /// claims.
     func check(_ socket: Socket, isOf peer: ReplicaID) throws
 }

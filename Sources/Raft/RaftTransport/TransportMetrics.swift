@@ -1,7 +1,7 @@
 import Platform
 import RaftRuntime
 
-/// What a transport counts.
+/// The counters and gauges of a transport.
 struct TransportMetrics: Sendable {
     struct Traffic: Sendable {
         let framesSent: Counter
@@ -11,7 +11,7 @@ struct TransportMetrics: Sendable {
         let framesDropped: Counter
     }
 
-    /// By the number of the stream.
+    /// Indexed by the stream's raw value.
     private let traffic: [Traffic]
     let outgoing: Gauge
     let incoming: Gauge

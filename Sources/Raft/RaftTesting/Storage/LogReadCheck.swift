@@ -6,12 +6,12 @@ struct LogReadCheck {
     let storage: any RaftLogStorage
     let waiter: StorageWaiter
 
-    /// Everything that a reopened storage holds.
+    /// Reads the whole content of a reopened storage.
     func content() throws -> LogModel {
         var found = LogModel(hardState: storage.hardState, base: storage.base)
         try expect("firstIndex", storage.firstIndex, found.firstIndex)
         let end = storage.lastIndex + 1
-        // A replica starts by asking for these, before any entry is loaded.
+        // A starting replica reads these before any entry is loaded.
         var index = found.firstIndex
         while index < end {
             _ = try value("term(at: \(index))", outcome(of: { try storage.term(at: index) }))
@@ -74,7 +74,7 @@ struct LogReadCheck {
         }
     }
 
-    /// As many entries as the range has, read page by page.
+    /// Reads all entries of the range, page by page.
     private func pages(of range: Range<LogIndex>, maxBytes: Int) throws -> [RaftEntry] {
         var all: [RaftEntry] = []
         while range.lowerBound + all.count < range.upperBound {

@@ -26,7 +26,7 @@ final class LogStorageDriver {
 
     private var reads: LogReadCheck { LogReadCheck(storage: storage, waiter: waiter) }
 
-    /// Entries through here may have been applied, and so may be dropped.
+    /// The entries through this index may have been applied, and so may be dropped.
     var durableCommit: LogIndex { history.first?.commit ?? .zero }
 
     /// Checks that the storage is empty, and initializes it as a host does.
@@ -143,7 +143,7 @@ final class LogStorageDriver {
         try reads.compare(with: model)
     }
 
-    /// Crashes and reopens a durable storage; does nothing to another.
+    /// Crashes and reopens a durable storage; does nothing if the storage is not durable.
     func crash() throws {
         guard let reopen = instance.reopenAfterCrash else { return }
         lastCall = "a crash"
@@ -159,13 +159,13 @@ final class LogStorageDriver {
         }
         (model, history) = (found, [found])
         try reads.compare(with: model)
-        // A host drops again what its state machine holds.
+        // After a restart, a host again drops the entries that its state machine holds.
         try truncatePrefix(through: released)
         try beginTerm()
     }
 
     private func isAllowedAfterCrash(_ reopened: LogModel) -> Bool {
-        // A dropped prefix may be back.
+        // A dropped prefix may reappear.
         let found = reopened.droppingPrefix(through: released)
         return history.indices.contains { place in
             let state = history[place].droppingPrefix(through: released)

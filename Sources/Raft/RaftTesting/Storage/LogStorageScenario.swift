@@ -13,7 +13,7 @@ struct LogStorageScenario {
 
     private static func ids(_ numbers: UInt64...) -> [ReplicaID] { numbers.map { ReplicaID($0) } }
 
-    /// Has every field set.
+    /// A membership with every field set.
     private static var joint: Membership {
         Membership(
             voters: ids(1, 2, 4),
@@ -112,7 +112,7 @@ struct LogStorageScenario {
         try syncAndCrash(log)
         try log.append(8)
         try log.sync()
-        // The entries after the snapshot's index go as well.
+        // The entries after the snapshot's index are dropped as well.
         try log.installSnapshot(at: LogIndex(4), membership: joint)
         try syncAndCrash(log)
         try log.installSnapshot(at: LogIndex(1 << 40), membership: Membership(voters: ids(7)))

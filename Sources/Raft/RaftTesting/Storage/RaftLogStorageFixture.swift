@@ -1,6 +1,6 @@
 public import RaftRuntime
 
-/// How tests create a `RaftLogStorage` of yours, and how they crash and reopen it.
+/// Describes how tests create, crash and reopen your `RaftLogStorage`.
 public struct RaftLogStorageFixture: Sendable {
     let make: @Sendable () throws -> StorageInstance
 
@@ -8,9 +8,9 @@ public struct RaftLogStorageFixture: Sendable {
     ///
     /// - Parameters:
     ///   - make: Creates an empty storage that shares nothing with earlier ones.
-    ///   - reopenAfterCrash: Abandons a storage without flushing it, and opens what it left behind.
-    ///     No sync is under way then. To find a missing fsync, it must also discard what was written
-    ///     and not synced. `nil` for a storage that does not outlive its process.
+    ///   - reopenAfterCrash: Abandons a storage without flushing it, and opens the data that it left.
+    ///     No sync is in progress at that time. To detect a missing fsync, it must also discard
+    ///     unsynced writes. Pass `nil` for a storage that does not outlive its process.
     public init<Storage: RaftLogStorage & SendableMetatype>(
         make: @escaping @Sendable () throws -> Storage,
         reopenAfterCrash: (@Sendable (Storage) throws -> Storage)? = nil

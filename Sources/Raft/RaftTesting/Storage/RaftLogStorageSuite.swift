@@ -1,40 +1,43 @@
-/// Checks that a `RaftLogStorage` behaves as a replica needs it to; for any test framework.
+/// Checks that a `RaftLogStorage` meets its contract; usable with any test framework.
 ///
-/// Each scenario takes a new storage, changes it as a replica may, and after every call reads all of
-/// it back. A fixture that can reopen its storage is also crashed, after syncs and between them.
+/// Each scenario creates a storage, changes it as a replica may, and reads all of it back after
+/// every call. If the fixture can reopen its storage, the suite also crashes it, after syncs and
+/// between them.
 public struct RaftLogStorageSuite: Sendable {
-    /// What a storage that passed was put through.
+    /// The statistics of a successful run.
     public struct Report: Equatable, Sendable {
         public internal(set) var scenarios = 0
-        /// Calls that change the storage.
+        /// The number of calls that changed the storage.
         public internal(set) var changes = 0
-        /// 0 for a fixture that cannot reopen its storage: durability was not checked.
+        /// The number of crashes; 0 if the fixture cannot reopen its storage, so durability is
+        /// unchecked.
         public internal(set) var crashes = 0
     }
 
-    /// The first thing that a storage did wrong.
+    /// The first violation of the storage contract.
     public struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         /// The name of a fixed scenario, or the seed of a random one.
         public let scenario: String
-        /// The call after which it showed.
+        /// The call after which the violation was detected.
         public let call: String
         public let reason: String
 
         public var description: String { "\(scenario): after \(call): \(reason)" }
     }
 
-    /// One scenario of random calls is played per seed, after the fixed scenarios.
+    /// The seeds of the random scenarios, which run after the fixed scenarios.
     public var seeds: Range<UInt64> = 0..<5
-    /// How long a sync may take, and entries may be `temporarilyUnavailable`; a minute unless set.
+    /// The longest that a sync may take or entries may be `temporarilyUnavailable`; one minute by
+    /// default.
     public var timeout = StorageWaiter.defaultTimeout
 
     private let fixture: RaftLogStorageFixture
 
     public init(_ fixture: RaftLogStorageFixture) { self.fixture = fixture }
 
-    /// Plays all scenarios on the calling thread, which blocks while it waits for a sync.
+    /// Runs all scenarios on the calling thread, which blocks while it waits for a sync.
     ///
-    /// - Returns: What was checked.
+    /// - Returns: The statistics of the run.
     /// - Throws: The first violation.
     @discardableResult
     public func run() throws(Violation) -> Report {

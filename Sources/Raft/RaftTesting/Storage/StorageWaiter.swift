@@ -3,14 +3,14 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// What a storage did wrong.
+/// A difference between a storage's behavior and its contract.
 struct StorageMismatch: Error, CustomStringConvertible {
     let description: String
 
     init(_ description: String) { self.description = description }
 }
 
-/// Blocks the calling thread for what a storage does on threads of its own.
+/// Blocks the calling thread until a storage's background work has finished.
 struct StorageWaiter {
     /// The results that a sync's completion was called with.
     final class Sync: Sendable {

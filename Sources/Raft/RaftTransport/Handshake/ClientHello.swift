@@ -1,11 +1,11 @@
 import Bytes
 import Platform
 
-/// What a TLS client sends first, as far as it tells what will be spoken inside.
+/// Parses a TLS ClientHello just far enough to find the application protocol.
 ///
-/// Layout, numbers big-endian:
+/// Layout, with big-endian numbers:
 ///
-/// | bytes | what |
+/// | bytes | field |
 /// |---|---|
 /// | 5 | record: `16`, version (2), length (2) |
 /// | 4 | handshake: `01`, length (3) |
@@ -13,14 +13,14 @@ import Platform
 /// | 1 + n, 2 + n, 1 + n | session, cipher suites, compression methods |
 /// | 2 + n | extensions: type (2), length (2), content |
 ///
-/// The extension `0010` lists protocols (ALPN), each behind its length (1).
+/// The extension `0010` lists protocols (ALPN), each prefixed with its length (1).
 enum ClientHello {
     private static let headerBytes = 5
     private static let maxRecordBytes = 16 << 10
     private static let protocols: UInt16 = 0x10
     private static let http2 = ByteSlice("h2")
 
-    /// Reads the first record, and whatever came with it.
+    /// Reads the first record, and any bytes that arrive with it.
     static func read(from socket: Socket) async throws -> ByteSlice {
         let block = ByteStorage(capacity: headerBytes + maxRecordBytes)
         var count = 0
@@ -43,9 +43,9 @@ enum ClientHello {
         return headerBytes + Int(UInt16(bigEndian: length))
     }
 
-    /// Whether HTTP/2 is among what the client would speak, as it is for every gRPC client.
+    /// Returns whether the client offers HTTP/2, as every gRPC client does.
     ///
-    /// A hello in more than one record says nothing here, nor does one that makes no sense.
+    /// The result is false for a hello that is malformed or spans several records.
     static func offersHTTP2(_ bytes: ByteSlice) -> Bool {
         (try? findHTTP2(bytes)) ?? false
     }

@@ -1,11 +1,11 @@
 import Bytes
 import Platform
 
-/// What both sides of a handshake are wrapped in.
+/// The wrapper around each handshake message, in both directions.
 ///
 /// | offset | bytes | field |
 /// |---|---|---|
-/// | 0 | 8 | magic, its first byte `C7`: not that of HTTP/2 (`P`) nor that of TLS (`16`) |
+/// | 0 | 8 | magic; its first byte `C7` differs from that of HTTP/2 (`P`) and of TLS (`16`) |
 /// | 8 | 2 | length of the content, at most 1,024 |
 /// | 10 | 4 | CRC-32C of the content |
 /// | 14 | … | content |
@@ -13,13 +13,13 @@ enum Envelope {
     static let headerBytes = 14
     static let maxContentBytes = 1024
     static let firstByte: UInt8 = 0xc7
-    /// `C7` and "CHRONIK", a caller's.
+    /// The magic of a caller's hello: `C7` and "CHRONIK".
     static let hello: UInt64 = 0xc743_4852_4f4e_494b
-    /// `C7` and "chronik", an answer's.
+    /// The magic of the response to a hello: `C7` and "chronik".
     static let response: UInt64 = 0xc763_6872_6f6e_696b
-    /// `C7` and "secrets", of the steps of a ``SecretExchange``.
+    /// The magic of the steps of a ``SecretExchange``: `C7` and "secrets".
     static let secret: UInt64 = 0xc773_6563_7265_7473
-    /// `C7` and "stamped", of the steps of a ``StampExchange``.
+    /// The magic of the steps of a ``StampExchange``: `C7` and "stamped".
     static let stamp: UInt64 = 0xc773_7461_6d70_6564
 
     static func seal(_ magic: UInt64, _ content: ByteSlice) -> ByteSlice {
@@ -32,7 +32,7 @@ enum Envelope {
         return writer.finishContiguous()
     }
 
-    /// The length of the content behind a header.
+    /// Returns the length of the content that follows a header.
     static func contentLength(
         _ header: ByteSlice,
         magic: UInt64
@@ -54,12 +54,12 @@ enum Envelope {
     }
 }
 
-/// Why a handshake came to nothing before either side could say who it is.
+/// The reason why a handshake failed before the two sides had identified themselves.
 package enum GreetingError: Error, Equatable, Sendable {
     /// The first bytes are of another protocol.
     case notChronik
     case malformed
-    /// The connection ended first.
+    /// The connection closed during the handshake.
     case ended
     case timedOut
 }

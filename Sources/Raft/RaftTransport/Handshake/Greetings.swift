@@ -7,26 +7,26 @@ enum ProtocolVersion {
     static let spoken: ClosedRange<UInt8> = 1...1
 }
 
-/// What a caller says first.
+/// The first message of a connection, sent by the caller.
 ///
 /// | offset | bytes | field |
 /// |---|---|---|
-/// | 0 | 1 | oldest version spoken |
-/// | 1 | 1 | newest version spoken |
+/// | 0 | 1 | oldest supported version |
+/// | 1 | 1 | newest supported version |
 /// | 2 | 1 | stream: 0 messages, 1 liveness, 2 snapshots, 3 calls |
 /// | 3 | 8 | id of the caller |
-/// | 11 | 8 | id of the node that is called |
+/// | 11 | 8 | id of the called node |
 /// | 19 | 8 | incarnation of the caller |
 /// | 27 | 1 | length of the cluster id |
 /// | 28 | … | cluster id, UTF-8 |
-/// | … | 1 | length of the id of the caller's data directory, 0 if it does not say |
+/// | … | 1 | length of the id of the caller's data directory, 0 if it sends none |
 /// | … | … | that id, UTF-8 |
 /// | … | 32 | a nonce, only if the caller has a secret; see ``SecretExchange`` |
 ///
-/// Later versions may add fields behind, and keep these.
+/// Later versions may append fields, and keep these.
 struct Hello: Equatable {
     var versions: ClosedRange<UInt8>
-    /// A number, for a later version may know more streams.
+    /// A raw number, because a later version may have more streams.
     var stream: UInt8
     var caller: NodeIdentity
     var called: ReplicaID
@@ -76,19 +76,19 @@ struct Hello: Equatable {
     }
 }
 
-/// What the node that is called says to it.
+/// The called node's response to a ``Hello``.
 ///
 /// | offset | bytes | field |
 /// |---|---|---|
-/// | 0 | 1 | oldest version spoken |
-/// | 1 | 1 | newest version spoken; the connection goes on in the newest both speak |
-/// | 2 | 1 | 0 accepted, else the number of a ``HandshakeRefusal/Reason`` |
-/// | 3 | 8 | id of the node that answers |
+/// | 0 | 1 | oldest supported version |
+/// | 1 | 1 | newest supported version; the connection uses the newest that both support |
+/// | 2 | 1 | 0 if accepted, else the number of a ``HandshakeRefusal/Reason`` |
+/// | 3 | 8 | id of the responder |
 /// | 11 | 8 | its incarnation |
 /// | 19 | 1 | length of its cluster id |
 /// | 20 | … | cluster id, UTF-8 |
-/// | … | 8 | of a duplicate: the incarnation of the other that goes by the caller's id, or 0 |
-/// | … | 1 | length of the id of that other's data directory |
+/// | … | 8 | for a duplicate: the incarnation of the other process with the caller's id, or 0 |
+/// | … | 1 | length of the id of that process's data directory |
 /// | … | … | that id, UTF-8 |
 struct HelloResponse: Equatable {
     var versions: ClosedRange<UInt8>
@@ -154,7 +154,7 @@ extension HandshakeRefusal {
 }
 
 extension Hello {
-    /// What is wrong with a caller, as far as its own words and the list of peers tell.
+    /// Returns the reason to refuse the caller, judged only by its hello and the list of peers.
     func refusal(
         at node: NodeIdentity,
         _ versions: ClosedRange<UInt8> = ProtocolVersion.spoken,

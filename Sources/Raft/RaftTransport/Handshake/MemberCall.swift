@@ -3,7 +3,7 @@ package import Platform
 package import Raft
 import RaftRuntime
 
-/// A stage that knows nodes by the hosts in their certificates.
+/// A stage that identifies nodes by the hosts in their certificates.
 package protocol HostCheckingStage: StreamStage {
     /// Replaces the hosts at which the nodes are reached.
     func setHosts(_ hosts: [ReplicaID: String])
@@ -12,10 +12,10 @@ package protocol HostCheckingStage: StreamStage {
     func isOf(_ socket: Socket, host: String) -> Bool
 }
 
-/// A connection for one request to a node's `MemberService`, from a node that may be no peer.
+/// A connection for one request to a node's `MemberService`, from a node that need not be a peer.
 ///
-/// The hello names stream 255 and no called node. After the secret exchange and the answer, one
-/// call frame and one answer frame follow. Release 0.1.0 refuses the hello.
+/// The hello names stream 255 and no called node. After the secret exchange and the hello's
+/// response, one call frame and one response frame follow. Release 0.1.0 refuses the hello.
 package enum MemberCall {
     static let stream: UInt8 = 255
     private static let maxFrameBytes = 1 << 20
@@ -80,7 +80,7 @@ package enum MemberCall {
         }
     }
 
-    /// Answers a caller that has sent such a hello and proved the secret.
+    /// Serves a caller that has sent a member call's hello and proved the secret.
     static func serve(
         _ service: any MemberService,
         _ configuration: FramedTransportConfiguration,

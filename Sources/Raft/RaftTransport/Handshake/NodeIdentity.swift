@@ -1,13 +1,13 @@
 package import Raft
 
-/// Who a node is: which cluster, which node of it, and which life of that node on which disk.
+/// The identity of a node's process: its cluster, node id, incarnation and data directory.
 package struct NodeIdentity: Hashable, Sendable, CustomStringConvertible {
     /// At most 255 bytes of UTF-8.
     package var cluster: String
     package var node: ReplicaID
     /// When the process started, in nanoseconds of the wall clock.
     package var incarnation: UInt64
-    /// The id of its data directory, at most 255 bytes of UTF-8; empty if it does not say.
+    /// The id of the data directory, at most 255 bytes of UTF-8; empty if the node sends none.
     package var directory: String
 
     package init(
@@ -50,17 +50,19 @@ package struct PeerIncarnation: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Why a node does not take a connection; both sides know both.
+/// The reason why a node refuses a connection, with the identities of both sides.
 package struct HandshakeRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     /// The numbers are on the wire.
     package enum Reason: UInt8, Sendable, CaseIterable {
         case wrongCluster = 1
-        /// The node that answers is not the one that was called.
+        /// The responder is not the node that was called.
         case wrongNode = 2
-        /// The node that answers does not know the caller.
+        /// The responder does not know the caller.
         case unknownPeer = 3
-        /// Another process goes by the caller's id: one that came first and is heard, the one whose
-        /// data directory the cluster knows, or the node that answers.
+        /// Another process uses the caller's id.
+        ///
+        /// It is an earlier caller that is still responsive, the process with the data directory
+        /// that the cluster has recorded, or the responder itself.
         case duplicateNode = 4
         case unsupportedVersion = 5
         case unknownStream = 6
@@ -70,13 +72,13 @@ package struct HandshakeRefusal: Error, Equatable, Sendable, CustomStringConvert
 
     package var reason: Reason
     package var caller: NodeIdentity
-    /// Whom the caller meant to reach.
+    /// The node that the caller meant to reach.
     package var called: ReplicaID
     package var responder: NodeIdentity
-    /// Versions of the protocol that the caller and the answering node speak.
+    /// The protocol versions that the caller and the responder support.
     package var callerVersions: ClosedRange<UInt8>
     package var responderVersions: ClosedRange<UInt8>
-    /// Of a duplicate, whom the answering node knows under the caller's id.
+    /// For a duplicate, the process that the responder knows under the caller's id.
     package var rival: PeerIncarnation?
 
     package var description: String {

@@ -1,4 +1,4 @@
-/// Tells by its first byte what a connection speaks.
+/// Detects a connection's protocol by its first byte.
 ///
 /// | first byte | protocol |
 /// |---|---|

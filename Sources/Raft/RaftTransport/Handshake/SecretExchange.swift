@@ -45,10 +45,11 @@ enum SecretError: Error, Equatable, CustomStringConvertible {
 /// | 4 | called node | its proof, or nothing if it refuses the caller's |
 ///
 /// A proof covers the prover's role, the called node's nonce, and the hello up to its nonce, which
-/// names the cluster and both nodes: it is valid for one direction of one connection. The caller
-/// proves first, so connecting to a node yields nothing to guess the secret from.
+/// names the cluster and both nodes. So it is valid for only one direction of one connection. The
+/// caller proves first, so connecting to a node yields nothing from which to guess the secret.
 ///
-/// A node without a secret, as any of release 0.1.0, ignores the hello's nonce and answers at once.
+/// A node without a secret, such as any of release 0.1.0, ignores the hello's nonce and responds at
+/// once.
 struct SecretExchange {
     static let nonceBytes = 32
 
@@ -59,7 +60,7 @@ struct SecretExchange {
     let socket: Socket
     let reader: FrameReader
 
-    /// Runs after the hello was sent; the answer is next if it returns.
+    /// Runs the caller's side after the hello was sent; on success, the hello's response is next.
     func runAsCaller() async throws {
         guard try await reader.nextMagic(from: socket) == Envelope.secret else {
             if secret?.isRequired == true { throw SecretError.peerHasNone }
@@ -74,11 +75,12 @@ struct SecretExchange {
         }
     }
 
-    /// Runs after the hello was read; the caller may be admitted if it returns.
+    /// Runs the called node's side after the hello was read; on success, the caller may be
+    /// admitted.
     func runAsCalled() async throws {
         guard let secret, secret.isRequired || !hello.nonce.isEmpty else { return }
         let nonce = secret.makeNonce(count: Self.nonceBytes)
-        // Also to a caller without a secret, which learns from it why it is refused.
+        // A caller without a secret gets the nonce too, and so learns why it is refused.
         try await send(nonce)
         guard !hello.nonce.isEmpty else { throw SecretError.peerHasNone }
         guard secret.accepts(try await receive(), of: message(.caller, nonce)) else {

@@ -3,10 +3,12 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// The exchange of a `PeerVerifier`'s stamps, between the ``SecretExchange`` and the answer.
+/// The exchange of a `PeerVerifier`'s stamps, between the ``SecretExchange`` and the
+/// ``HelloResponse``.
 ///
-/// A caller with a verifier offers version 2 of the protocol. A called node with one then sends its
-/// stamp, and the caller responds with its own. Both verify, so a node that is refused learns why.
+/// A caller with a verifier offers version 2 of the protocol. A called node with a verifier then
+/// sends its stamp, and the caller responds with its own. Both verify, so a node that is refused
+/// learns why.
 struct StampExchange {
     private static let version: UInt8 = 2
 
@@ -19,7 +21,7 @@ struct StampExchange {
         verifier == nil ? ProtocolVersion.spoken : ProtocolVersion.spoken.lowerBound...Self.version
     }
 
-    /// Returns the called node's answer; `earlier` is this node's stamp from before its hello.
+    /// Returns the called node's response; `earlier` is this node's stamp from before its hello.
     func runAsCaller(of peer: ReplicaID, after earlier: ByteSlice?) async throws -> HelloResponse {
         var stamp: ByteSlice?
         if let verifier, try await reader.nextMagic(from: socket) == Envelope.stamp {

@@ -1,7 +1,8 @@
 import Platform
 
-/// How long to wait before the next attempt: twice as long after each failure, and a random part
-/// less, so that nodes that lost each other at once do not come back at once.
+/// Exponential backoff between connection attempts, with jitter.
+///
+/// The jitter keeps nodes that were disconnected at the same time from reconnecting together.
 struct Backoff {
     let least: Int64
     let most: Int64
@@ -13,9 +14,9 @@ struct Backoff {
         self.most = most
     }
 
-    /// Between half of the full wait and all of it.
+    /// Returns the next wait, which is between half of the full backoff and all of it.
     mutating func next(_ generator: inout SeededGenerator) -> Int64 {
-        // Beyond 2^40 times the least, any limit is reached.
+        // The exponent is capped, since 2^30 times the minimum exceeds any practical limit.
         let full = min(most, least.multipliedReportingOverflow(by: 1 << Int64(min(failures, 30))).0)
         failures += 1
         let wait = full <= 0 ? most : full

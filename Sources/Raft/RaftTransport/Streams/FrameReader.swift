@@ -1,10 +1,10 @@
 import Bytes
 import Platform
 
-/// Cuts a stream into greetings and frames.
+/// Splits a byte stream into handshake messages (greetings) and frames.
 ///
-/// A frame lies in a block of its own, so that a payload keeps no more alive than what came with
-/// it; one that is longer than the buffer is read straight into that block.
+/// Each frame gets its own block, so that a payload retains no more memory than its frame. A frame
+/// that is longer than the buffer is read directly into that block.
 final class FrameReader {
     struct Frame {
         let kind: FrameHeader.Kind
@@ -38,13 +38,13 @@ final class FrameReader {
         (buffer, start, end) = (larger, 0, end - start)
     }
 
-    /// The magic of the next greeting, which stays to be read.
+    /// Returns the magic of the next greeting without consuming it.
     func nextMagic(from socket: Socket) async throws -> UInt64 {
         guard try await hold(Envelope.headerBytes, from: socket) else { throw GreetingError.ended }
         return held.loadBigEndian(at: 0, as: UInt64.self)
     }
 
-    /// The content of a greeting with that magic.
+    /// Reads a greeting with the given magic, and returns its content.
     func greeting(_ magic: UInt64, from socket: Socket) async throws -> ByteSlice {
         guard try await hold(Envelope.headerBytes, from: socket) else { throw GreetingError.ended }
         let length = try Envelope.contentLength(held, magic: magic)
@@ -57,7 +57,7 @@ final class FrameReader {
         return content
     }
 
-    /// The next frame, its checksum checked; `nil` once the peer has closed at a frame's end.
+    /// Reads the next frame and verifies its checksum; `nil` if the peer closed between frames.
     func frame(from socket: Socket) async throws -> Frame? {
         guard try await hold(FrameHeader.byteCount, from: socket) else {
             guard start == end else { throw FrameError.cutShort }
@@ -77,9 +77,10 @@ final class FrameReader {
         return Frame(kind: header.kind, body: body)
     }
 
-    /// A body of which the buffer holds only the beginning.
+    /// Reads a body of which the buffer holds only the beginning.
     private func long(_ length: Int, from socket: Socket) async throws -> ByteSlice {
-        // Untouched pages cost nothing, so a peer that announces much and sends little costs little.
+        // Untouched pages use no memory, so announcing a large frame and sending little costs
+        // little.
         let block = ByteStorage(capacity: length)
         var filled = end - start
         block.start.copyMemory(from: buffer.start + start, byteCount: filled)
@@ -106,7 +107,7 @@ final class FrameReader {
         if start == end { (start, end) = (0, 0) }
     }
 
-    /// Reads until that many bytes are held; false when the peer has closed before.
+    /// Reads until the buffer holds `count` bytes; returns false if the peer closes first.
     private func hold(_ count: Int, from socket: Socket) async throws -> Bool {
         while end - start < count {
             if start > 0 {

@@ -4,28 +4,27 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// Decides who is let in, and knows who is: at most one connection a peer and stream, and only of
-/// one life of the peer.
+/// Admits and tracks inbound connections: one per peer and stream, all of one incarnation.
 ///
-/// Of several processes under one id:
+/// If several processes use one node id:
 ///
-/// | the caller's directory | of another life is there | the caller |
+/// | the caller's directory | the connected incarnation | result |
 /// |---|---|---|
-/// | is the one the cluster knows | one of another directory | is let in, the other put out |
-/// | else | one that was heard a moment ago | is refused: who is first stays |
-/// | else | one that is silent, as after a power cut | is let in, the other put out |
+/// | the one that the cluster has recorded | has another directory | the caller replaces it |
+/// | otherwise | was responsive just now | the caller is refused: the first one stays |
+/// | otherwise | is unresponsive, as after a power cut | the caller replaces it |
 ///
-/// So a second process does not take the place of a node that is up, not even with a copy of its
-/// directory, and has to give the place back that it took while the node was down. A node that is
-/// started again is let in at once: its connections ended with the process before.
+/// So a second process cannot replace a running node, even with a copy of its directory. If it took
+/// the id while the node was down, it loses the id when the node returns. A restarted node is
+/// admitted at once, because its old connections ended with its previous process.
 ///
-/// A directory that is not the one the cluster knows is no reason by itself: what this node has of
-/// the metadata may be old, and the caller the one who brings it what is new.
+/// A directory other than the recorded one is not by itself a reason to refuse: this node's
+/// metadata may be stale, and the caller may be the node that brings the update.
 final class InboundConnections: Sendable {
     enum Verdict {
         case admitted(replacing: [IncomingConnection])
         case refused(HandshakeRefusal.Reason, rival: PeerIncarnation?)
-        /// The node is stopping and says nothing.
+        /// The node is stopping and sends no response.
         case closed
     }
 
@@ -38,22 +37,22 @@ final class InboundConnections: Sendable {
 
     private struct State {
         var peers: Set<ReplicaID> = []
-        /// The data directories the cluster knows.
+        /// The data directory ids that the cluster has recorded.
         var directories: [ReplicaID: String] = [:]
-        /// In the order they came.
+        /// The admitted connections, in order of arrival.
         var guests: [Guest] = []
-        /// Those in their handshake, the oldest first.
+        /// The connections in their handshake, oldest first.
         var unfinished: [IncomingConnection] = []
         var isClosed = false
     }
 
     private let maxUnfinished: Int
-    /// Who is silent for so long may be followed by another life.
+    /// The time without contact after which another incarnation may replace a peer.
     private let timeout: Int64
     private let state = Mutex(State())
-    /// Where connections go that speak HTTP/2, and what was read of them.
+    /// Takes over HTTP/2 connections, with the bytes already read from them.
     let takesHTTP2: (@Sendable (AcceptedConnection, ByteSlice) -> Void)?
-    /// Told of a peer that was let in.
+    /// Called when a peer has been admitted.
     private let onArrival: @Sendable (ReplicaID) -> Void
 
     init(
@@ -68,7 +67,8 @@ final class InboundConnections: Sendable {
         self.onArrival = onArrival
     }
 
-    /// Returns the connection to close: at the limit the oldest, so that silent ones keep no peer out.
+    /// Returns the connection to close, which at the limit is the oldest, so idle ones cannot block
+    /// peers.
     func beginHandshake(of connection: IncomingConnection) -> IncomingConnection? {
         state.withLock { state in
             guard !state.isClosed else { return connection }
@@ -110,12 +110,12 @@ final class InboundConnections: Sendable {
         return verdict
     }
 
-    /// True of all once the node is stopping, when nobody is told that it is unknown.
+    /// Returns whether `peer` is known; true while stopping, so that no peer is refused as unknown.
     func knows(_ peer: ReplicaID) -> Bool {
         state.withLock { $0.isClosed || $0.peers.contains(peer) }
     }
 
-    /// Another life of the caller's node that keeps it out.
+    /// Returns another incarnation of the caller's node that prevents its admission.
     private func rival(of hello: Hello, in state: State, now: Int64) -> PeerIncarnation? {
         let (peer, peerIncarnation) = (hello.caller.node, hello.caller.peerIncarnation)
         let isKnown =
@@ -128,7 +128,7 @@ final class InboundConnections: Sendable {
         }?.peerIncarnation
     }
 
-    /// Tells which data directory the cluster knows each node with.
+    /// Sets the data directory id that the cluster has recorded for each node.
     func setDirectories(_ directories: [ReplicaID: String]) {
         state.withLock { $0.directories = directories }
     }
@@ -137,7 +137,7 @@ final class InboundConnections: Sendable {
         state.withLock { $0.guests.removeAll { $0.connection === connection } }
     }
 
-    /// Changes who may come in; the connections of those who may no longer.
+    /// Sets the peers that may connect, and returns the connections of all others.
     func setPeers(_ peers: Set<ReplicaID>) -> [IncomingConnection] {
         state.withLock { state in
             state.peers = peers
@@ -147,7 +147,7 @@ final class InboundConnections: Sendable {
         }
     }
 
-    /// Lets nobody in any more; the connections there are.
+    /// Stops admitting connections, and returns the existing ones.
     func close() -> [IncomingConnection] {
         state.withLock { state in
             state.isClosed = true

@@ -4,16 +4,16 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// A connection that a peer made, to be read from.
+/// A connection that a peer dialed, from which this node receives frames.
 ///
-/// | state | goes on when |
+/// | state | ends when |
 /// |---|---|
-/// | unknown | the first byte is there: frames, or another protocol that takes the connection over |
-/// | greeting | the hello is read and the secret, if any, proved: accepted or refused, and answered |
-/// | receiving | the peer closes, sends what makes no sense, or nothing at all for too long |
+/// | unknown | the first byte shows frames, or another protocol that takes the connection over |
+/// | greeting | the hello is read, any secret is proved, and the acceptance or refusal is sent |
+/// | receiving | the peer closes, sends invalid data, or sends nothing for too long |
 actor IncomingConnection: LoopActor {
     nonisolated let loop: EventLoop
-    /// When something arrived, to within the time between two looks; for the door.
+    /// The time of the last input, accurate to the keep-alive interval; for ``InboundConnections``.
     nonisolated let lastContact = Atomic<Int64>(0)
 
     private let context: TransportContext
@@ -22,7 +22,7 @@ actor IncomingConnection: LoopActor {
     private let address: String
     private var socket: Socket
     private var isEnding = false
-    /// Connections this one takes the place of; none of them may deliver once this one does.
+    /// The connections that this one replaces, which must stop delivering before this one starts.
     private var predecessors: [IncomingConnection] = []
     private var lastArrived: UInt64 = 0
     private var lastReceipt: UInt64 = 0
@@ -49,7 +49,7 @@ actor IncomingConnection: LoopActor {
 
     private static let bufferBytes = 32 << 10
 
-    /// Ends the connection; when this returns it delivers nothing more, nor does any it replaced.
+    /// Ends the connection; afterwards neither it nor any connection it replaced delivers frames.
     func end() async {
         isEnding = true
         socket.close()
@@ -75,7 +75,7 @@ actor IncomingConnection: LoopActor {
 
     // MARK: Greeting
 
-    /// The hello of a peer that was let in; `nil` for anybody else.
+    /// Performs the handshake, and returns the hello of an admitted peer, or else `nil`.
     private func greet() async throws -> Hello? {
         var hasTimedOut = false
         let timer = loop.schedule(after: context.configuration.handshakeNanoseconds) { [socket] in
@@ -124,7 +124,7 @@ actor IncomingConnection: LoopActor {
         }
     }
 
-    /// Whether frames follow; another protocol's connection is handed over.
+    /// Returns whether frames follow; a connection of another protocol is handed over.
     private func isOurs() async throws -> Bool {
         if let stage = context.configuration.stage {
             try await expect(.tls)
@@ -142,8 +142,8 @@ actor IncomingConnection: LoopActor {
         switch ProtocolSniffer.find(first) {
         case .frames: return true
         case .http2:
-            // What comes out of a stage is no descriptor that could be given away: whoever wants
-            // HTTP/2 inside of TLS has to say so in the hello.
+            // A stage's socket has no descriptor to hand over, so a client that wants HTTP/2 over
+            // TLS must offer it in its hello.
             guard context.configuration.stage == nil, let take = inbound.takesHTTP2 else {
                 throw GreetingError.notChronik
             }
@@ -230,7 +230,7 @@ actor IncomingConnection: LoopActor {
         }
     }
 
-    /// Says now and then how far the stream has come, and ends it when it does not move.
+    /// Schedules the periodic check that sends a receipt, or closes a stalled connection.
     private func look(after greetingBytes: UInt64) {
         _ = loop.schedule(after: context.configuration.keepAliveNanoseconds) { [weak self] in
             self?.onLoop { $0.lookNow(after: greetingBytes) }
@@ -259,7 +259,7 @@ actor IncomingConnection: LoopActor {
     }
 
     private func respond(_ receipt: ByteRope) async {
-        // Whoever reads finds out when the connection is gone.
+        // If the connection is gone, the reader detects it.
         try? await socket.write(receipt)
         isResponding = false
     }

@@ -1,18 +1,18 @@
 import Platform
 
-/// A connection of an outgoing stream, from the handshake to its end.
+/// One connection of an outgoing stream, from its handshake until it closes.
 ///
-/// The receiver says now and then how many bytes have arrived; a sender that has something under
-/// way and hears of no progress gives the connection up, for the kernel alone would keep it for a
-/// quarter of an hour.
+/// The receiver periodically sends a receipt with the number of bytes that have arrived. A sender
+/// that has bytes in flight and sees no progress closes the connection, because the kernel alone
+/// would keep it for a quarter of an hour.
 final class Link {
     let socket: Socket
     let reader: FrameReader
     private(set) var isOver = false
-    /// Bytes given to the socket, whether or not it has taken them yet.
+    /// The bytes passed to the socket, whether or not it has accepted them yet.
     private var sent: UInt64 = 0
     private var receipted: UInt64 = 0
-    /// When nothing was under way, or something arrived.
+    /// The last time that nothing was in flight, or that a receipt showed progress.
     private var movedAt: Int64
     private var sentAtLastLook: UInt64 = 0
 
@@ -27,7 +27,7 @@ final class Link {
         sent += UInt64(count)
     }
 
-    /// False for a receipt of what was never sent, or one that takes another back.
+    /// Records a receipt; returns false if it exceeds the bytes sent or is below an earlier one.
     func receive(receipt: UInt64, now: Int64) -> Bool {
         guard receipt >= receipted && receipt <= sent else { return false }
         if receipt > receipted { movedAt = now }
@@ -39,7 +39,7 @@ final class Link {
         sent > receipted && now - movedAt >= limit
     }
 
-    /// Whether nothing was sent since the last look.
+    /// Returns whether nothing was sent since the last check.
     func looksIdle() -> Bool {
         defer { sentAtLastLook = sent }
         return sent == sentAtLastLook
@@ -52,12 +52,12 @@ final class Link {
     }
 }
 
-/// A connection that is being made, and that nobody waits for any longer once its time is up.
+/// A connection attempt that is abandoned when its timeout expires.
 final class DialAttempt {
     private var outcome: Result<Socket, NetworkError>?
     private var waiter: UnsafeContinuation<Void, Never>?
 
-    /// False when it was settled before.
+    /// Sets the outcome, and returns false if it was already set.
     func settle(_ result: Result<Socket, NetworkError>) -> Bool {
         guard outcome == nil else { return false }
         outcome = result

@@ -3,17 +3,18 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// One stream to one peer: a queue, and a connection that is made again whenever it ends.
+/// One stream to one peer: a queue, and a connection that is redialed whenever it ends.
 ///
-/// | state | goes on when |
+/// | state | next state |
 /// |---|---|
-/// | dialing | connected: greeting; refused or time up: waiting |
-/// | greeting | accepted: sending; refused or time up: waiting |
+/// | dialing | connected: greeting; refused or timed out: waiting |
+/// | greeting | accepted: sending; refused or timed out: waiting |
 /// | sending | the connection ends or stalls: waiting |
-/// | waiting | the back-off is over, or the peer itself has connected: dialing |
+/// | waiting | the backoff is over, or the peer itself has connected: dialing |
 ///
-/// Whenever a connection or an attempt fails, what is queued is dropped and the peer reported
-/// unreachable: what was under way is lost anyway, and Raft sends what is still true again.
+/// Whenever a connection or an attempt fails, the queued frames are dropped and the peer is
+/// reported unreachable. The frames in flight are lost anyway, and Raft resends what is still
+/// needed.
 actor OutgoingStream: LoopActor {
     nonisolated let loop: EventLoop
 
@@ -26,14 +27,15 @@ actor OutgoingStream: LoopActor {
     private var backoff: Backoff
     private var isStopped = false
     private var link: Link?
-    /// Counts connections, so that what was planned for one does not meet the next.
+    /// Numbers the connections, so that a timer of one connection does not act on the next.
     private var linkNumber = 0
     private var waitingWriter: UnsafeContinuation<Void, Never>?
     private var hasWork = false
-    /// What was taken from the queue, and what of it the socket has not taken.
+    /// The batch that was taken from the queue, and the part that the socket has not accepted.
     private var unsent: (batch: SendQueue.Batch, rest: ByteRope)?
     private var pause: UnsafeContinuation<Void, Never>?
-    /// Whether the peer's own call ends the wait.
+    /// Set after a refused handshake; an inbound connection from the peer then does not end the
+    /// wait.
     private var isBackingOff = false
 
     init(
@@ -71,8 +73,8 @@ actor OutgoingStream: LoopActor {
             let given = isTooLong ? queue.drop() : queue.give(kind, body)
             if given.isDropped { context.metrics[stream].framesDropped.increment() }
             if given.wakes {
-                // At once on its own loop: what the caller does next, as to write its log, may
-                // take longer than the peer needs to do the same.
+                // On the stream's own loop, write at once. The caller's next step, such as writing
+                // its log, may take longer than the peer needs for the same step.
                 if loop.isCurrent {
                     onLoop { $0.writeAtOnce() }
                 } else {
@@ -83,7 +85,7 @@ actor OutgoingStream: LoopActor {
         }
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     /// Runs until ``stop()``.
     func run() async {
@@ -96,7 +98,8 @@ actor OutgoingStream: LoopActor {
                 failed(error)
             }
             if isStopped { break }
-            // Before the report: what is sent after it is not covered by it.
+            // Clear the queue before the report, which does not cover frames that are sent after
+            // it.
             context.metrics[stream].framesDropped.increment(by: queue.clear())
             reportUnreachable()
             await waitForRetry()
@@ -112,7 +115,7 @@ actor OutgoingStream: LoopActor {
         endPause()
     }
 
-    /// The peer can be reached elsewhere from now on.
+    /// Switches to a new address of the peer.
     func move(to address: SocketAddress) {
         guard address != self.address else { return }
         self.address = address
@@ -121,7 +124,7 @@ actor OutgoingStream: LoopActor {
         endPause()
     }
 
-    /// The peer has just connected to this node: it is there.
+    /// Ends the wait for a retry, because the peer has just connected to this node.
     func peerIsAlive() {
         if !isBackingOff { endPause() }
     }
@@ -193,7 +196,7 @@ actor OutgoingStream: LoopActor {
         }
     }
 
-    /// Says who is calling whom and reads the answer; closes the socket unless it can be used.
+    /// Performs the handshake, and closes the socket if it fails.
     private func greet(_ plain: Socket) async throws -> Link {
         let context = context
         var hasTimedOut = false
@@ -275,7 +278,7 @@ actor OutgoingStream: LoopActor {
         await reader.value
     }
 
-    /// Takes everything that waits out of the queue.
+    /// Takes all queued frames as one batch.
     private func take(for link: Link) -> Bool {
         guard let batch = queue.take() else { return false }
         link.willSend(batch.rope.count, now: loop.clock.monotonicNanoseconds)
@@ -294,8 +297,7 @@ actor OutgoingStream: LoopActor {
         }
     }
 
-    /// Writes what the socket takes without waiting, if the writer has nothing under way; the
-    /// writer does the rest.
+    /// If the writer task is idle, writes as much as the socket accepts; the task writes the rest.
     private func writeAtOnce() {
         guard let link, !link.isOver, waitingWriter != nil, unsent == nil else {
             wakeWriter()
@@ -347,7 +349,7 @@ actor OutgoingStream: LoopActor {
                 guard link.receive(receipt: receipt, now: now) else {
                     throw FrameError.malformed(.invalidLength(Int64(clamping: receipt)))
                 }
-                // What is sent arrives and makes sense there.
+                // A receipt shows that the peer receives valid frames.
                 backoff.reset()
             }
         } catch {
@@ -357,7 +359,7 @@ actor OutgoingStream: LoopActor {
         wakeWriter()
     }
 
-    /// Looks now and then whether the connection still moves, and keeps it moving.
+    /// Schedules the periodic check that closes a stalled connection or sends a keep-alive.
     private func look(atLink number: Int) {
         _ = loop.schedule(after: context.configuration.keepAliveNanoseconds) { [weak self] in
             self?.onLoop { $0.lookNow(atLink: number) }

@@ -1,7 +1,7 @@
 import Bytes
 import Platform
 
-/// A socket of which something was read already, and is read once more.
+/// A socket that first returns bytes which were already read from the underlying socket.
 final class ReplayedSocket: Socket, @unchecked Sendable {
     // Unchecked: confined to the loop of the socket behind it.
     private let rest: Socket

@@ -1,16 +1,17 @@
 import Bytes
 import Synchronization
 
-/// Frames on their way to the writer of one stream; given in on any loop, taken on the writer's.
+/// The frames queued for one stream, which are added on any loop and taken on the writer's.
 ///
-/// Bounded by bytes and frames, those being written included. An empty queue takes any frame.
+/// The queue is bounded by bytes and frames, including those being written. An empty queue accepts
+/// any frame.
 final class SendQueue: Sendable {
     struct Given: Equatable {
-        /// Dropped, because there is no room.
+        /// The frame was dropped because the queue is full.
         var isDropped = false
-        /// The writer waits and must be told.
+        /// The writer is waiting and must be woken.
         var wakes = false
-        /// The first dropped since somebody was told.
+        /// This is the first dropped frame since the last report.
         var reports = false
     }
 
@@ -21,9 +22,9 @@ final class SendQueue: Sendable {
 
     private struct State: ~Copyable {
         var writer = ByteWriter(capacity: 1024)
-        /// In `writer`.
+        /// The number of frames in `writer`.
         var queuedFrames = 0
-        /// In `writer` and being written.
+        /// The number of frames in `writer` or being written.
         var frames = 0
         var bytes = 0
         var isWriterWaiting = false
@@ -59,7 +60,7 @@ final class SendQueue: Sendable {
         }
     }
 
-    /// A frame that is not even tried.
+    /// Records a frame that was dropped without being queued.
     func drop() -> Given { state.withLock { Self.drop(&$0) } }
 
     private static func drop(_ state: inout State) -> Given {
@@ -68,10 +69,11 @@ final class SendQueue: Sendable {
         return Given(isDropped: true, reports: reports)
     }
 
-    /// From now on a dropped frame is worth a report again.
+    /// Makes the next dropped frame cause a report again.
     func willReport() { state.withLock { $0.isReportDue = false } }
 
-    /// Everything that waits; `nil` if nothing does, and then the next frame wakes the writer.
+    /// Takes all queued frames; if there are none, returns `nil`, and the next frame wakes the
+    /// writer.
     func take() -> Batch? {
         state.withLock { state in
             guard state.queuedFrames > 0 else {
@@ -86,7 +88,7 @@ final class SendQueue: Sendable {
         }
     }
 
-    /// A batch is out, or lost.
+    /// Frees the capacity of a batch that was sent or lost.
     func finished(_ batch: Batch) {
         state.withLock { state in
             state.frames -= batch.frames
@@ -94,7 +96,7 @@ final class SendQueue: Sendable {
         }
     }
 
-    /// Throws away what waits; how many frames that were.
+    /// Discards the queued frames and returns their number.
     func clear() -> Int {
         guard let batch = take() else { return 0 }
         finished(batch)

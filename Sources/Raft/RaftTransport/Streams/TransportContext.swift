@@ -2,13 +2,14 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// What all streams of a node share.
+/// The state that all streams of a node share.
 final class TransportContext: Sendable {
     let configuration: FramedTransportConfiguration
     let metrics: TransportMetrics
     let log: Logger
     let delegate: any RaftTransportDelegate
-    /// Lines that callers cause, known or not.
+    /// Rate-limits the log lines that inbound connections cause, whether or not the caller is
+    /// known.
     let strangers: LogLimiter
     let outages: PeerOutages
 
@@ -29,7 +30,7 @@ final class TransportContext: Sendable {
 
     var identity: NodeIdentity { configuration.identity }
 
-    /// Counts an error that ended a connection of a peer or a stranger, and logs it now and then.
+    /// Counts an error that ended a connection, and logs it at a limited rate.
     func badInput(_ error: any Error, from address: String, peer: ReplicaID?) {
         var cause = "of invalid input"
         switch error {

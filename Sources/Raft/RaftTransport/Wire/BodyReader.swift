@@ -24,7 +24,7 @@ struct BodyReader {
         return base &+ ((raw >> 1) ^ (0 &- (raw & 1)))
     }
 
-    /// How many things follow, each of which takes at least `size` bytes.
+    /// Reads the number of elements that follow, each of which takes at least `size` bytes.
     mutating func count(ofSize size: Int) throws(FrameError) -> Int {
         let count = try number()
         guard count <= UInt64(remaining / size) else {
@@ -39,7 +39,7 @@ struct BodyReader {
 
     mutating func rest() throws(FrameError) -> ByteSlice { try bytes(remaining) }
 
-    /// A length, then as many bytes, which stay where they are.
+    /// Reads a length and that many bytes, without copying them.
     mutating func payload() throws(FrameError) -> RaftPayload {
         let found = try bytes(try count(ofSize: 1))
         return RaftPayload(owner: found.owner, start: found.start, count: found.count)
@@ -54,13 +54,13 @@ extension ByteWriter {
     /// A base-128 number, low groups first.
     mutating func write(number: UInt64) { writeUnsignedVarlong(number) }
 
-    /// The difference to a base, small when the two are near, zigzag in base 128.
+    /// Writes the difference from `base` as a zigzag varint, which is short if the two are close.
     mutating func write(number: UInt64, near base: UInt64) {
         let difference = Int64(bitPattern: number &- base)
         writeUnsignedVarlong(UInt64(bitPattern: (difference << 1) ^ (difference >> 63)))
     }
 
-    /// A length, then as many bytes; large ones are not copied.
+    /// Writes a length and that many bytes; large payloads are not copied.
     mutating func write(_ payload: RaftPayload) {
         write(number: UInt64(payload.count))
         write(ByteSlice(owner: payload.owner, start: payload.start, count: payload.count))

@@ -2,28 +2,28 @@ import Bytes
 import Raft
 import RaftRuntime
 
-/// Turns frames into bytes and back.
+/// Encodes and decodes frames.
 ///
 /// | kind | body |
 /// |---|---|
 /// | messages | count n, then messages: ``MessageTag`` |
-/// | beat | sequence n, answered n, incarnation n |
+/// | heartbeat | sequence n, acknowledged n, incarnation n |
 /// | snapshot chunk | 1 if it is the last, else 0; group n, index n, term n, content n, offset n; the bytes |
-/// | snapshot answer | 1 if refused, else 0; group n, index n, term n, content n, received n |
+/// | snapshot response | 1 if refused, else 0; group n, index n, term n, content n, received n |
 /// | receipt | bytes received on this connection, n |
 /// | keep-alive | |
 /// | call | operation, 1 byte; id n; the payload |
-/// | answer | 1 if refused, else 0; id n; the payload |
+/// | response | 1 if refused, else 0; id n; the payload |
 ///
 /// `n` is a base-128 number, low groups first.
 enum FrameCodec {
-    /// A frame of messages that has reached this many bytes is followed by another.
+    /// The size at which a frame of messages ends and the next one begins.
     ///
-    /// Payloads keep the frame they came in alive, and a frame is taken in only when all of it has
-    /// arrived.
+    /// Frames are kept small because a payload retains its whole frame, and a frame is delivered
+    /// only once all of it has arrived.
     static let softBytes = 1 << 20
 
-    /// What is written for a frame: one body, or several for a very long turn.
+    /// Encodes a frame as one body, or as several for a very long list of messages.
     static func encode(_ frame: PeerFrame, _ body: (FrameHeader.Kind, ByteRope) -> Void) {
         switch frame {
         case .messages(let messages): encode(messages, body)
@@ -60,9 +60,9 @@ enum FrameCodec {
         }
     }
 
-    /// Room for the messages of a turn under a light load, so that the buffer seldom grows.
+    /// The capacity for a turn's messages under light load, so that the buffer seldom grows.
     private static let usualBytes = 1 << 10
-    /// Bytes of 64 bits in base 128.
+    /// The length of a 64-bit number in base 128.
     private static let longestNumber = 10
 
     private static func encode(
@@ -93,7 +93,7 @@ enum FrameCodec {
         return writer.finish()
     }
 
-    /// The frame of a body whose checksum was right; `nil` for one that is the transport's own.
+    /// Decodes a body whose checksum was verified; returns `nil` for receipts and keep-alives.
     static func decode(
         _ kind: FrameHeader.Kind,
         _ body: ByteSlice

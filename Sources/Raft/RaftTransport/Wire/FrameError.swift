@@ -1,11 +1,11 @@
 package import Bytes
 
-/// Why bytes from a peer are no frame; the connection they came on is closed.
+/// The reason why a peer's bytes are not a valid frame; their connection is closed.
 package enum FrameError: Error, Equatable {
-    /// A field that ends too soon, is too long or too large.
+    /// A field is truncated, too long or too large.
     case malformed(MalformedBytes)
     case checksumMismatch(stored: UInt32, computed: UInt32)
-    /// Longer than this node takes; refused before memory is set aside.
+    /// The frame exceeds this node's limit, and was refused before memory was allocated.
     case oversized(length: Int, limit: Int)
     /// A format of frames that this version does not read.
     case unknownFormat(UInt8)

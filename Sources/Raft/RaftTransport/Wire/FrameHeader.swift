@@ -1,7 +1,7 @@
 import Bytes
 import Platform
 
-/// What stands before the body of every frame, integers most significant byte first.
+/// The header before the body of every frame, with big-endian integers.
 ///
 /// | offset | bytes | field |
 /// |---|---|---|
@@ -13,15 +13,15 @@ struct FrameHeader: Equatable {
     static let byteCount = 9
     static let format: UInt8 = 1
 
-    /// What a body holds; the numbers are on the wire.
+    /// The kind of a frame's body; the raw values are on the wire.
     enum Kind: UInt8, CaseIterable {
         case messages = 0
         case heartbeat = 1
         case snapshotChunk = 2
         case snapshotResponse = 3
-        /// How many bytes have arrived, from the side that receives.
+        /// The receiver's report of how many bytes have arrived.
         case receipt = 4
-        /// Nothing to say, but alive.
+        /// An empty frame that shows that an idle sender is alive.
         case keepAlive = 5
         case call = 6
         case response = 7

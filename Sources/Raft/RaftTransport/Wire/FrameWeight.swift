@@ -2,7 +2,7 @@ import Bytes
 package import RaftRuntime
 
 extension PeerFrame {
-    /// Bytes it takes on the wire, headers included.
+    /// The frame's size on the wire, including headers.
     package var encodedBytes: Int {
         var bytes = 0
         FrameCodec.encode(self) { _, body in bytes += FrameHeader.byteCount + body.count }

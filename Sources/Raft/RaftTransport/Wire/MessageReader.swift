@@ -4,11 +4,11 @@ import RaftRuntime
 
 /// Reads the messages of one frame; see ``MessageTag``.
 ///
-/// Payloads stay in the memory the frame came in and keep it alive.
+/// Payloads share the frame's memory and retain it.
 struct MessageReader {
-    /// A tag and a group.
+    /// The minimum size of a message: a tag and a group.
     private static let leastBytes = 2
-    /// A tag and a length.
+    /// The minimum size of an entry: a tag and a length.
     private static let leastEntryBytes = 2
 
     private var reader: BodyReader
@@ -19,7 +19,7 @@ struct MessageReader {
 
     private init(_ reader: BodyReader) { self.reader = reader }
 
-    /// The body of a frame of messages: how many, then one behind the other.
+    /// Decodes the body of a frame of messages: a count, then the messages.
     static func read(_ body: ByteSlice) throws(FrameError) -> [GroupMessage] {
         var reader = BodyReader(body)
         let count = try reader.count(ofSize: leastBytes)

@@ -1,17 +1,19 @@
-/// The first byte of a message in a frame: what it says, and which fields repeat those before.
+/// The first byte of a message in a frame: its kind, and which fields differ from the previous
+/// message.
 ///
 /// | bits | meaning |
 /// |---|---|
 /// | 0–3 | kind, see ``Kind`` |
-/// | 4 | other ends than the message before: from and to follow |
-/// | 5 | another term than the message before: it follows |
-/// | 6–7 | two flags of the kind |
+/// | 4 | the sender or receiver differs from the previous message: from and to follow |
+/// | 5 | the term differs from the previous message: it follows |
+/// | 6–7 | two flags that depend on the kind |
 ///
-/// The ends and the term "before" the first message of a frame are 0.
+/// For the first message of a frame, the previous sender, receiver and term are 0.
 struct MessageTag {
-    /// The numbers are on the wire, with what follows the common fields.
+    /// The kinds of messages, whose raw values are on the wire, and the fields after the common
+    /// ones.
     ///
-    /// `n` is a base-128 number, `n~x` the zigzag difference to x in base 128.
+    /// `n` is a base-128 number, and `n~x` is the zigzag difference from x in base 128.
     ///
     /// | kind | flag 6 | flag 7 | fields |
     /// |---|---|---|---|
@@ -22,15 +24,15 @@ struct MessageTag {
     /// | heartbeat | quiesce | | commit n, round n |
     /// | heartbeat response | | | round n |
     /// | lost entries | | | last index n |
-    /// | snapshot | leaves by itself | | index n, term n, four sets of replicas, payload |
+    /// | snapshot | auto-leave | | index n, term n, four sets of replicas, payload |
     /// | timeout now | | | |
     /// | transfer leader | | | to n |
     /// | read index | | | context n |
     /// | read index response | | | index n, context n |
     /// | propose | | | count n, each: kind 1 byte, payload |
     ///
-    /// A payload is its length n and its bytes. A set of replicas is a count n and the ids in rising
-    /// order, each n~the one before, the first n~0.
+    /// A payload is its length n and its bytes. A set of replicas is a count n and the ids in
+    /// ascending order, each as n~the previous id, and the first as n~0.
     enum Kind: UInt8, CaseIterable {
         case append = 0
         case appendResponse = 1
@@ -60,10 +62,10 @@ struct MessageTag {
 /// | bits | meaning |
 /// |---|---|
 /// | 0–3 | kind of the entry |
-/// | 6 | another term than the entry before (the first: than the previous term): n follows |
-/// | 7 | an index that does not follow the one before: n~the one that would |
+/// | 6 | the term differs from the previous entry's (for the first, the previous term): n follows |
+/// | 7 | the index is not the previous one plus 1: n~the expected index follows |
 ///
-/// Then the payload.
+/// The payload comes next.
 enum EntryTag {
     static let kindMask: UInt8 = 0x0f
     static let otherTerm: UInt8 = 1 << 6

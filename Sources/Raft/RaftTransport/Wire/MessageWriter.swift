@@ -54,7 +54,8 @@ struct MessageWriter: ~Copyable {
         }
     }
 
-    /// Tag, group, and ends and term where they differ from those before.
+    /// Writes the tag and group, and the sender, receiver and term if they differ from the
+    /// previous.
     private mutating func begin(
         _ kind: MessageTag.Kind,
         _ item: GroupMessage,
