@@ -1,8 +1,8 @@
 import Platform
 
-/// Reads a command line against a program's declarations, and collects every problem.
+/// Parses a command line against a program's declarations, and collects every error.
 ///
-/// Options may stand anywhere, also before the command, so the command is found in a first pass.
+/// Options may appear anywhere, also before the command, so the command is found in a first pass.
 /// After `--` no word is an option.
 struct ArgumentParser {
     private(set) var path: CommandPath
@@ -11,9 +11,9 @@ struct ArgumentParser {
     private let root: CommandPath
     private let words: [String]
     private let values: Program.Values
-    /// Where the command's own words are.
+    /// The indexes of the words that name the command.
     private var commandIndices: Set<Int> = []
-    /// The first word that should have been a command and is none.
+    /// The index of the first word that should have been a command but is unknown.
     private var unknownCommandIndex: Int?
 
     init(_ program: CommandSpec, _ words: [String], values: Program.Values) {
@@ -37,7 +37,7 @@ struct ArgumentParser {
         if !rest.isEmpty, rest.first != "=",
             Self.find(short, before: String(rest), in: options)?.form == .option
         {
-            // `-brokers` lacks a dash, and does not name the broker `rokers`.
+            // `-brokers` is a long option that lacks a dash, not `-b` with the value `rokers`.
             let long = "-" + word.prefix { $0 != "=" }
             let known = root.tree.flatMap(\.command.options).flatMap(\.spellings)
             if long.count < 5 || !known.contains(where: { $0.hasPrefix(long) }) {
@@ -52,7 +52,7 @@ struct ArgumentParser {
         )
     }
 
-    /// `value` tells an option from the flag whose spelling it shares.
+    /// Finds an option; `value` distinguishes it from a flag with the same short spelling.
     private static func find(
         _ name: String,
         before value: String? = nil,
@@ -109,7 +109,8 @@ struct ArgumentParser {
     }
 
     private mutating func readParameters() {
-        // Without a command, any command's option may be meant; the missing command is the problem.
+        // Without a command, accept any command's options, so that only the missing command is
+        // reported.
         let options = path.tree.flatMap(\.options)
         var positionals = path.command.positionals[...]
         var takesOptions = true
@@ -156,7 +157,7 @@ struct ArgumentParser {
             if attached != nil { errors.append(.unexpectedValue(option: name)) }
             parsed.entries.append(.init(name: option.name, spelling: name, text: ""))
         } else if let attached {
-            // The owner of such an option judges its value: `accepts` only finds it.
+            // An optional value is validated by the option's owner; `accepts` only detects it.
             add(option, spelling: name, attached, isChecked: option.form == .option)
         } else if let next = value(of: option, at: index) {
             add(option, spelling: name, next)
@@ -168,13 +169,14 @@ struct ArgumentParser {
         }
     }
 
-    /// The command's own options are likelier meant than another command that takes this one.
+    /// Describes an unknown option, preferring a typo of this command's options to another
+    /// command's.
     private func makeError(
         of name: String,
         among options: [ParameterSpec],
         owners: [CommandPath]
     ) -> ArgumentError {
-        // Any short option is near any other.
+        // Suggest only long options, since all short options are one edit apart.
         let known = options.flatMap(\.spellings).filter { $0.hasPrefix("--") }
         let longer = Set(options.map(\.name).filter { $0.hasPrefix(name + "-") })
         if (1...5).contains(longer.count) { return .incompleteOption(name, of: longer.sorted()) }

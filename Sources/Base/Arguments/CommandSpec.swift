@@ -15,7 +15,7 @@ package struct CommandSpec: Sendable {
     }
 
     package let name: String
-    /// Other commands that mean this one, as in `topic consume`; help leaves them out.
+    /// Alternative command names, as in `topic consume`, which help omits.
     package let aliases: [String]
     /// One sentence, for the list of commands.
     package let summary: String
@@ -51,7 +51,7 @@ package struct CommandSpec: Sendable {
     var options: [ParameterSpec] { ownOptions + sections.flatMap(\.parameters) }
 }
 
-/// A command with those above it, from the program down.
+/// A command and its parents, starting with the program.
 struct CommandPath {
     let commands: [CommandSpec]
 
@@ -62,7 +62,7 @@ struct CommandPath {
 
     var fullName: String { commands.map(\.name).joined(separator: " ") }
 
-    /// The command's own first: they hide an inherited option of the same name.
+    /// The command's own options first, since they hide an inherited option of the same name.
     var options: [ParameterSpec] { commands.reversed().flatMap(\.options) }
 
     var children: [CommandPath] {

@@ -72,7 +72,7 @@ struct CompletionScript {
             """
     }
 
-    /// The `case` statement that bash and zsh share; they differ in how they offer things.
+    /// The `case` statement that bash and zsh share; they differ in how they offer completions.
     private func shellCases(
         words: ([String]) -> String,
         path: String,

@@ -30,7 +30,7 @@ struct HelpPage {
         table(heading, options.map { ($0.term, $0.help) })
     }
 
-    /// One block, or none without rows.
+    /// Formats a table as one block, or as no block if it has no rows.
     private static func table(_ heading: String, _ rows: [(term: String, text: String)]) -> [String]
     {
         guard !rows.isEmpty else { return [] }

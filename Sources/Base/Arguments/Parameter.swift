@@ -8,7 +8,8 @@ package struct ParameterSpec: Parameter {
     package enum Form: Sendable, Equatable {
         case flag
         case option
-        /// An option that means `true` alone, and takes the next word only if it accepts it.
+        /// An option that means `true` without a value, and takes the next word only if it is
+        /// valid.
         case optionalValue
         case positional(Count)
     }
@@ -18,7 +19,7 @@ package struct ParameterSpec: Parameter {
         case one, optional, oneOrMore, any
     }
 
-    /// A flag's short spelling that means an option instead, before a value that it recognizes.
+    /// A flag's short spelling that stands for an option if a recognized value follows it.
     package struct SharedAlias: Sendable {
         let name: String
         let recognizes: @Sendable (String) -> Bool
@@ -101,9 +102,9 @@ package struct Flag: Parameter {
     }
 }
 
-/// A word that is no option; the placeholder of its kind names it.
+/// An argument that is not an option, named by the placeholder of its kind.
 ///
-/// A command's last one may take several words.
+/// A command's last positional argument may take several words.
 package struct Positional<Value: Sendable>: Parameter {
     package let spec: ParameterSpec
     let kind: ValueKind<Value>

@@ -1,11 +1,11 @@
-/// What a command line says: the command, and its parameters in the order given.
+/// A parsed command line: the command, and its parameters in the order given.
 ///
-/// The parser has checked every value, and that the required positional ones are there.
+/// The parser has checked every value, and that the required positional arguments are present.
 package struct ParsedArguments: Sendable {
     package struct Entry: Sendable {
         /// The name of the parameter.
         package let name: String
-        /// As it was written, which may be an alias.
+        /// The name as it was written, which may be an alias.
         package let spelling: String
         /// Empty for a flag.
         package let text: String

@@ -9,7 +9,7 @@ package struct Program: Sendable {
 
     /// Which word after an option counts as its value.
     package enum Values: Sendable {
-        /// One that begins with `--` is an option, so that a forgotten value is noticed.
+        /// Any word that does not begin with `--`, so that a forgotten value is detected.
         case exceptOptions
         case anyWord
     }
@@ -52,7 +52,7 @@ package struct Program: Sendable {
         return request
     }
 
-    /// The same for a program that reports all problems at once; help is given despite them.
+    /// Like ``parse(_:)``, but returns all errors; a request for help takes precedence over them.
     package func read(
         _ words: [String]
     ) -> (request: Request, errors: [ArgumentError], command: String) {

@@ -13,7 +13,7 @@ struct Reference {
 
     init(_ program: Program) {
         self.program = program
-        // Commands share sections: each is printed once, and named after that.
+        // Commands share sections. Each section is printed once, and only referenced afterwards.
         var printed: [[String]: String] = [:]
         for path in CommandPath(commands: [program.root]).tree {
             let command = path.command

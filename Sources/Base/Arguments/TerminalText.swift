@@ -1,13 +1,13 @@
 import Platform
 
-/// Makes other people's text safe to show on a terminal, and measures it.
+/// Makes untrusted text safe to show on a terminal, and measures its width.
 package enum TerminalText {
     /// Controls, line separators and bidirectional controls become `\n`, `\u{1B}` and the like.
     package static func escaped(_ text: String) -> String {
         replacingControls(in: text) { $0.escaped(asASCII: true) }
     }
 
-    /// The same for bytes; those that are no UTF-8 become `\xFF` and the like.
+    /// Escapes bytes in the same way; invalid UTF-8 becomes `\xFF` and the like.
     package static func escaped(_ bytes: some Collection<UInt8>) -> String {
         if let text = String(validating: bytes, as: UTF8.self) { return escaped(text) }
         var (text, rest) = ("", bytes[...])
@@ -27,7 +27,7 @@ package enum TerminalText {
     /// The value's text, with the controls that JSON allows in strings escaped too.
     package static func json(_ value: JSONValue) -> String { json(text: value.text) }
 
-    /// The same for JSON that has no white space but spaces between its tokens.
+    /// Escapes the controls in JSON text whose only white space between tokens is spaces.
     package static func json(text: String) -> String {
         replacingControls(in: text) {
             "\\u" + String(0x10000 + $0.value, radix: 16).dropFirst()
@@ -39,7 +39,7 @@ package enum TerminalText {
         text.utf8.allSatisfy { $0 < 0x80 } ? text.utf8.count : text.reduce(0) { $0 + width($1) }
     }
 
-    /// As much of escaped text as fits.
+    /// The longest prefix of escaped text that fits in `columns`.
     package static func prefix(_ text: String, columns: Int) -> String {
         var used = 0
         return String(

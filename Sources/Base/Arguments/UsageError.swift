@@ -1,6 +1,6 @@
 import Platform
 
-/// One thing that is wrong with a command line.
+/// One error in a command line.
 package enum ArgumentError: Error, Equatable, CustomStringConvertible {
     case missingCommand(among: [String])
     /// `previous` is the word before it: a stray word may be the value of a misspelled option.
@@ -8,9 +8,9 @@ package enum ArgumentError: Error, Equatable, CustomStringConvertible {
     case unexpectedArgument(String, previous: String)
     case missingArgument(String)
     case unknownOption(String, among: [String])
-    /// The first words of longer options, as `--to` is of `--to-start` and `--to-end`.
+    /// A prefix of longer options, as `--to` is of `--to-start` and `--to-end`.
     case incompleteOption(String, of: [String])
-    /// An option that only other commands take; `owners` are those beside this one.
+    /// An option that only other commands take; `owners` are the sibling commands that do.
     case misplacedOption(String, owners: [String], command: String)
     case missingValue(option: String, placeholder: String)
     case unexpectedValue(option: String)
@@ -42,7 +42,7 @@ package enum ArgumentError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// The first problem of a command line; later ones often follow from it.
+/// The first error of a command line; later errors often follow from it.
 package struct UsageError: Error, Equatable, CustomStringConvertible {
 
     package let reason: ArgumentError

@@ -2,7 +2,7 @@ import Platform
 
 /// How the text of an option or a positional argument becomes a value.
 package struct ValueKind<Value: Sendable>: Sendable {
-    /// What stands for the value in help, as in `HOST:PORT`.
+    /// The value's name in help, as in `HOST:PORT`.
     package let placeholder: String
     /// Completes "expected …" in an error.
     package let expected: String
@@ -58,12 +58,12 @@ extension ValueKind where Value: CaseIterable & RawRepresentable<String> {
 }
 
 extension ValueKind where Value == String {
-    /// Any text, the empty one too.
+    /// Any text, which may be empty.
     package static func text(_ placeholder: String) -> Self {
         Self(placeholder, expected: "a text") { $0 }
     }
 
-    /// Any text but the empty one.
+    /// Any non-empty text.
     package static func name(_ placeholder: String = "NAME") -> Self {
         Self(placeholder, expected: "a name") { $0.isEmpty ? nil : $0 }
     }
@@ -91,7 +91,7 @@ extension ValueKind where Value == Int {
         }
     }
 
-    /// Milliseconds, as in `30s`; a bare number counts in `bare`.
+    /// A duration such as `30s`, in milliseconds; a number without a unit is in `bare`.
     ///
     /// The default range, ten years, still fits an `Int64` of nanoseconds.
     package static func duration(
@@ -123,7 +123,7 @@ extension ValueKind where Value == (key: String, value: String) {
 }
 
 extension ValueKind {
-    /// Several of these with commas between them.
+    /// A comma-separated list of values of this kind.
     package var list: ValueKind<[Value]> {
         ValueKind<[Value]>(
             placeholder + ",...",

@@ -40,7 +40,7 @@ package struct Base64: Sendable {
         }
     }
 
-    /// `nil` unless `text` is exactly what ``encode(_:)`` makes of some bytes.
+    /// Decodes `text`, or returns `nil` unless it is exactly what ``encode(_:)`` would produce.
     package func decode(_ text: [UInt8]) -> [UInt8]? {
         guard !isPadded || text.count % 4 == 0 else { return nil }
         let padding = isPadded ? text.suffix(2).count(where: { $0 == UInt8(ascii: "=") }) : 0

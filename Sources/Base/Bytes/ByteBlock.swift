@@ -16,7 +16,8 @@ struct ByteBlock: @unchecked Sendable {
         if (0..<InlineBytes.limit).contains(capacity) {
             let bytes = InlineBytes.create(minimumCapacity: capacity) { _ in capacity }
             owner = bytes
-            // The elements are part of a heap object, and do not move while it lives.
+            // The elements are part of a heap object, so their address is stable during its
+            // lifetime.
             start = bytes.withUnsafeMutablePointerToElements { UnsafeMutableRawPointer($0) }
         } else {
             let storage = ByteStorage(capacity: capacity)
@@ -39,7 +40,7 @@ struct ByteBlock: @unchecked Sendable {
     }
 }
 
-/// An object that ends in its bytes; the header is their count.
+/// An object with tail-allocated bytes, whose header is their count.
 package final class InlineBytes: ManagedBuffer<Int, UInt8> {
     fileprivate static let limit = 4 << 10
 }

@@ -23,10 +23,10 @@ extension ByteSlice {
         return UnsafeRawPointer(start.unsafelyUnwrapped + offset).loadUnaligned(as: T.self)
     }
 
-    /// Overwrites bytes of a slice that nobody else holds yet.
+    /// Overwrites bytes of a slice that is not shared yet.
     ///
-    /// The one exception to immutability: the broker patches base offset and leader epoch into a
-    /// batch it has just received, before the batch is shared with anyone.
+    /// This is the only exception to immutability: the broker patches the base offset and leader
+    /// epoch into a batch that it has just received, before it shares the batch.
     @inlinable
     public func patchBigEndian<T: FixedWidthInteger>(_ value: T, at offset: Int) {
         precondition(

@@ -1,6 +1,6 @@
-/// Why bytes could not be decoded; what a peer sent is at fault, never the program.
+/// The reason why bytes could not be decoded, which is always bad input and never a bug.
 public enum MalformedBytes: Error, Equatable {
-    /// More bytes were announced or needed than are there.
+    /// The input ends before the announced or required number of bytes.
     case truncated(needed: Int, available: Int)
     /// A length or count below what its field allows, or above what the bytes could hold.
     case invalidLength(Int64)
@@ -9,7 +9,7 @@ public enum MalformedBytes: Error, Equatable {
     case invalidUTF8
     /// A null where the field does not allow one.
     case unexpectedNull(field: String)
-    /// The version is outside the range the message has.
+    /// The version is outside the message's supported range.
     case unsupportedVersion(Int16)
     /// Bytes were left over after the last field.
     case trailingBytes(Int)
@@ -17,11 +17,11 @@ public enum MalformedBytes: Error, Equatable {
 
 /// Reads a message from a slice without copying it.
 ///
-/// Every read is checked against the end; nothing a peer sends can trap.
+/// Every read is bounds-checked, so no input can cause a trap.
 public struct ByteReader {
     public let slice: ByteSlice
     @usableFromInline var offset = 0
-    /// How many elements may still be read, of all lists together; for those who decode lists.
+    /// The remaining budget of list elements for the whole message, which list decoders reduce.
     public var elementsLeft = 1 << 24
 
     /// Bytes read so far.
@@ -60,7 +60,7 @@ public struct ByteReader {
         Double(bitPattern: try read())
     }
 
-    /// The next `n` bytes, sharing the memory they came in.
+    /// Reads the next `n` bytes as a slice that shares the input's memory.
     public mutating func readSlice(_ n: Int) throws(MalformedBytes) -> ByteSlice {
         let at = try advance(by: n)
         return slice[at..<at + n]
@@ -99,7 +99,7 @@ public struct ByteReader {
         return Int64(bitPattern: (raw >> 1) ^ (0 &- (raw & 1)))
     }
 
-    /// Most numbers have one byte; only that case is worth a copy in every caller.
+    /// Most numbers have one byte, so only that case is inlined into callers.
     @inlinable
     mutating func readUnsignedVarlong(limit: Int) throws(MalformedBytes) -> UInt64 {
         let first: UInt8 = try read()

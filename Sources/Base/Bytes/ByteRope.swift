@@ -1,11 +1,11 @@
-/// Bytes in several pieces, some in memory and some in a file: what a response is made of.
+/// A sequence of bytes in several pieces, in memory or in files, such as a response.
 ///
-/// Nothing is copied to build one; a connection sends the memory pieces with one gathering write
+/// Building a rope copies nothing. A connection sends the memory pieces with one gathering write,
 /// and the file pieces with `sendfile`.
 public struct ByteRope: Sendable {
     /// A range of a file.
     ///
-    /// `file` keeps it open; only whoever made the piece knows its class.
+    /// `file` keeps the file open. Only the creator of the piece knows its class.
     public struct FileRegion: @unchecked Sendable {
         // Unchecked: the file behind `file` is an immutable handle to already written bytes.
         public let file: AnyObject
@@ -26,9 +26,9 @@ public struct ByteRope: Sendable {
         case file(FileRegion)
     }
 
-    /// The pieces in order; a single one in memory takes no memory of its own.
+    /// The pieces in order; a single memory piece needs no allocation.
     public struct Pieces: RandomAccessCollection, Sendable {
-        /// Empty where there is no piece, or the first lies in a file.
+        /// The first piece; empty if there is none, or if it is in a file.
         fileprivate var head = ByteSlice()
         fileprivate var tail: [Piece] = []
 
@@ -51,7 +51,7 @@ public struct ByteRope: Sendable {
 
     public var isEmpty: Bool { count == 0 }
 
-    /// The bytes, where they lie in memory in one piece or are none.
+    /// The bytes if the rope is empty or a single memory piece, and otherwise `nil`.
     public var contiguous: ByteSlice? { pieces.tail.isEmpty ? pieces.head : nil }
 
     public mutating func append(_ slice: ByteSlice) {
@@ -75,9 +75,9 @@ public struct ByteRope: Sendable {
         count += rope.count
     }
 
-    /// The bytes as one slice: the only piece itself, otherwise a copy of all of them.
+    /// Returns the bytes as one slice, which is a copy unless there is only one piece.
     ///
-    /// `nil` when a piece lies in a file.
+    /// The result is `nil` if a piece is in a file.
     public func joined() -> ByteSlice? {
         if let contiguous { return contiguous }
         let storage = ByteStorage(capacity: count)
@@ -97,7 +97,8 @@ public struct ByteRope: Sendable {
 }
 
 extension ByteRope: Equatable {
-    /// Equal bytes, however they are cut; ropes with file pieces are equal to none.
+    /// Compares the bytes, regardless of how they are split; a rope with a file piece equals no
+    /// rope.
     public static func == (left: ByteRope, right: ByteRope) -> Bool {
         guard left.count == right.count, let mine = left.joined(), let theirs = right.joined()
         else {

@@ -1,17 +1,16 @@
 import Glibc
 
-/// Immutable bytes shared by reference: a copy is a retain, a slice of a slice costs the same.
+/// Immutable bytes that are shared by reference, so copying or slicing costs only a retain.
 ///
-/// What arrives in one read may be handed on in many slices; the memory lives until the last one
-/// is gone. Hold on to a small slice of a large block only when the block is wanted too; otherwise
-/// copy it with ``copied()``.
+/// The bytes of one read may be passed on as many slices, and the memory is freed with the last of
+/// them. A small slice retains its whole block, so use ``copied()`` to keep one for long.
 public struct ByteSlice: @unchecked Sendable {
     // Unchecked: the bytes behind `start` are immutable while `owner` is shared.
     public let owner: AnyObject?
     public let start: UnsafeRawPointer?
     public let count: Int
 
-    /// Bytes that `owner` keeps alive and nobody changes any more.
+    /// Creates a slice of bytes that `owner` keeps alive and that never change.
     @inlinable
     public init(owner: AnyObject?, start: UnsafeRawPointer?, count: Int) {
         precondition(count >= 0 && (count == 0 || start != nil), "a slice of \(count) bytes")
@@ -49,7 +48,7 @@ public struct ByteSlice: @unchecked Sendable {
 
     @inlinable public var isEmpty: Bool { count == 0 }
 
-    /// Bounds are checked: a range outside the slice stops the program.
+    /// Returns a subrange without copying; a range outside the slice traps.
     @inlinable
     public subscript(range: Range<Int>) -> ByteSlice {
         precondition(
@@ -79,7 +78,7 @@ public struct ByteSlice: @unchecked Sendable {
         try body(UnsafeRawBufferPointer(start: start, count: count))
     }
 
-    /// The same bytes in a block of their own, no larger than they are.
+    /// Returns a copy in a block of exactly this size, which does not retain the original block.
     @inlinable
     public func copied() -> ByteSlice {
         ByteSlice(copying: UnsafeRawBufferPointer(start: start, count: count))

@@ -1,6 +1,6 @@
-/// A block of memory that slices share and the last of them frees.
+/// A block of memory that slices share, and that is freed with the last of them.
 ///
-/// Uninitialised when made: whoever fills it slices only what was written.
+/// A new block is uninitialised, so slice only the bytes that have been written.
 public final class ByteStorage: @unchecked Sendable {
     // Unchecked: the bytes are written by one owner before a slice of them is shared, and are
     // immutable from then on.

@@ -1,4 +1,4 @@
-/// Builds a message: integers most significant byte first, small bytes copied, large ones spliced in.
+/// Builds a message with big-endian integers; small slices are copied, and large ones spliced in.
 public struct ByteWriter: ~Copyable {
     /// Below this length copying a slice is cheaper than a piece of its own.
     package static let spliceThreshold = 2048
@@ -15,9 +15,9 @@ public struct ByteWriter: ~Copyable {
         storage = ByteBlock(capacity: max(capacity, 64))
     }
 
-    /// A writer that takes no more memory once it has `limit` bytes.
+    /// Creates a writer that stops allocating once it has `limit` bytes.
     ///
-    /// Writing cannot fail, so what goes past the limit is discarded: check ``exceedsLimit`` before
+    /// Writing cannot fail, so bytes beyond the limit are discarded: check ``exceedsLimit`` before
     /// finishing.
     package init(capacity: Int, limit: Int) {
         self.init(capacity: capacity)
@@ -100,21 +100,21 @@ public struct ByteWriter: ~Copyable {
         writeUnsignedVarlong(UInt64(bitPattern: (value << 1) ^ (value >> 63)))
     }
 
-    /// Everything written, in order.
+    /// Returns all written bytes, in order.
     public consuming func finish() -> ByteRope {
         sealPiece()
         return finished
     }
 
-    /// Everything written, the first four bytes replaced by the length of what follows them.
+    /// Returns all written bytes, with the first four replaced by the length of the rest.
     ///
-    /// A precondition: the first thing written was an `Int32` to take its place.
+    /// The first value written must have been an `Int32` placeholder.
     public consuming func finishLengthPrefixed() -> ByteRope {
         sealPiece()
         guard case .bytes(let first) = finished.pieces.first, first.count >= 4 else {
             preconditionFailure("no place for a length in \(finished.count) bytes")
         }
-        // The piece is the writer's own until it is handed out below.
+        // The piece is not shared until it is returned below.
         UnsafeMutableRawPointer(mutating: first.start.unsafelyUnwrapped).storeBytes(
             of: Int32(finished.count - 4).bigEndian,
             as: Int32.self
@@ -122,9 +122,9 @@ public struct ByteWriter: ~Copyable {
         return finished
     }
 
-    /// Everything written as one slice; a copy only when something was spliced in.
+    /// Returns all written bytes as one slice, which is a copy only if a slice was spliced in.
     ///
-    /// A precondition: no file piece was written.
+    /// No file piece may have been written.
     public consuming func finishContiguous() -> ByteSlice {
         sealPiece()
         guard let slice = finished.joined() else {

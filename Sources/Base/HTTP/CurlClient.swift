@@ -4,13 +4,13 @@ import Synchronization
 
 /// HTTP by libcurl's multi interface: all transfers share one thread and its pool of connections.
 package final class CurlClient: HTTPClient, @unchecked Sendable {
-    // Unchecked: `multi` is used by the worker alone, but for `wakeup`, which libcurl allows.
+    // Unchecked: only the worker uses `multi`, except for `wakeup`, which libcurl allows.
 
     package struct Options {
-        /// What its thread is named after.
+        /// The name of the client's thread.
         let name: String
         let timeoutMilliseconds: Int
-        /// Trusted in place of the system's authorities.
+        /// A PEM file of certificate authorities that are trusted instead of the system's.
         let authorityFile: String?
         /// The setting that names that file, for errors.
         let authoritySetting: String

@@ -10,7 +10,7 @@ final class CurlTransfer {
     /// A transfer ends after the timeout plus the time that its bytes take at this rate.
     private static let slowestBytesPerSecond = 64 << 10
     private static let bufferBytes = 256 << 10
-    /// Debian's, Red Hat's or SUSE's: the libcurl that the tarball carries knows only the first.
+    /// The CA bundle of Debian, Red Hat or SUSE; the tarball's libcurl knows only the first.
     private static let systemAuthorityFile = [
         "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
         "/etc/ssl/ca-bundle.pem",
@@ -126,7 +126,7 @@ final class CurlTransfer {
         context.map { Unmanaged<CurlTransfer>.fromOpaque($0).takeUnretainedValue() }
     }
 
-    /// What the transfer gave, once libcurl has ended it with `code`.
+    /// Returns the transfer's result, once libcurl has ended it with `code`.
     func result(_ code: CURLcode) -> Result<HTTPResponse, HTTPError> {
         // A server may refuse an upload and close the connection before it has read the body.
         if let response = buffer.response,

@@ -18,12 +18,12 @@ package struct HTTPRequest: Sendable {
 
     package let method: Method
     package var url: HTTPURL
-    /// By name in lower case.
+    /// Keyed by the name in lower case.
     package var headers: [String: String] = [:]
     package var body = ByteSlice()
-    /// Of a successful response.
+    /// The size limit for the body of a successful response.
     package var maxResponseBytes = HTTPRequest.smallResponseBytes
-    /// Whether the proxy of `https_proxy` or `http_proxy` may carry it; for loopback it never does.
+    /// Whether the request may use `https_proxy` or `http_proxy`; a loopback request never does.
     package var allowsProxy = true
     /// A PEM file with the certificate and the key for a server that asks for one.
     package var identityFile: String?
@@ -38,7 +38,7 @@ package struct HTTPRequest: Sendable {
 
 package struct HTTPResponse: Sendable {
     package var status: Int
-    /// By name in lower case.
+    /// Keyed by the name in lower case.
     package var headers: [String: String] = [:]
     /// `nil` if it exceeds the request's limit.
     package var body: ByteSlice?

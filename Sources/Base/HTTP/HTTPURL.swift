@@ -61,7 +61,7 @@ package struct HTTPURL: Sendable, Equatable, CustomStringConvertible {
         return host.hasPrefix("[") || inet_pton(AF_INET, host, &address) == 1
     }
 
-    /// With a slash and `relativePath`, which is encoded here.
+    /// Returns the URL with a slash and the percent-encoded `relativePath` appended.
     package func appending(_ relativePath: String) -> HTTPURL {
         var url = self
         if !path.hasSuffix("/") { url.path += "/" }

@@ -14,7 +14,7 @@ struct ResponseBuffer {
 
     init(limit: Int) { successLimit = max(limit, HTTPRequest.smallResponseBytes) }
 
-    /// What has arrived; `nil` before a status line.
+    /// The response received so far; `nil` before the status line.
     var response: HTTPResponse? {
         var response = head
         response?.body = isTooLarge ? nil : storage?.slice(0..<count) ?? ByteSlice()
@@ -33,7 +33,7 @@ struct ResponseBuffer {
             head = HTTPResponse(status: status)
         } else if let colon = line.firstIndex(of: ":") {
             let (name, value) = (line[..<colon].lowercased(), line[colon...].dropFirst().trimmed)
-            // A server sends one such line for each scheme that it takes.
+            // A server sends one such header per authentication scheme that it accepts.
             let earlier = name == "www-authenticate" ? head?.headers[name] : nil
             head?.headers[name] = earlier.map { "\($0), \(value)" } ?? value
         }
@@ -51,7 +51,7 @@ struct ResponseBuffer {
         return true
     }
 
-    /// With a Content-Length this happens once.
+    /// Grows the buffer, which happens only once if the response has a Content-Length.
     private mutating func grow(toHold needed: Int) {
         let limit = head?.isSuccess == true ? successLimit : HTTPRequest.smallResponseBytes
         let announced = head?.headers["content-length"].flatMap { Int($0) } ?? 0

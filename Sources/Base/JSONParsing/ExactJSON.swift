@@ -1,9 +1,9 @@
 import CJansson
 import Platform
 
-/// A user's JSON document, which loses nothing between reading and writing but white space and escapes.
+/// A user's JSON document, which round-trips exactly except for white space and escapes.
 ///
-/// `JSONValue` rounds numbers; here each keeps its digits.
+/// Unlike `JSONValue`, which rounds numbers, it keeps each number's digits.
 package enum ExactJSON: Sendable {
     case null
     case bool(Bool)
@@ -100,7 +100,7 @@ package enum ExactJSON: Sendable {
                 while at < bytes.count, continuesNumber(bytes[at]) { at += 1 }
                 numbers.append(String(decoding: bytes[start..<at], as: UTF8.self))
             case "\0":
-                // jansson overlooks one that follows a number or a word.
+                // jansson does not detect a zero byte that follows a number or a literal.
                 throw JSONReader.Failure(reason: "invalid JSON at byte \(start)")
             default: break
             }
@@ -138,7 +138,7 @@ package enum ExactJSON: Sendable {
         if case .number(let digits) = self { Int64(digits) } else { nil }
     }
 
-    /// With the members of every object in the order of their names' bytes.
+    /// The document with every object's members sorted by the bytes of their names.
     package var sorted: ExactJSON {
         switch self {
         case .array(let items): .array(items.map(\.sorted))

@@ -12,14 +12,15 @@ package enum JSONReader {
 
     private static let maxDepth = 64
 
-    /// Any value.
+    /// Parses any JSON value.
     ///
     /// Every number becomes an `integer`, rounded down.
     package static func parse(_ text: Substring) throws(Failure) -> JSONValue {
         try parse(Array(text.utf8), flags: JSON_DECODE_ANY | JSON_ALLOW_NUL)
     }
 
-    /// An object of JOSE: no string holds a zero byte, and every number, however large, becomes a `number`.
+    /// Parses a JOSE object, in which no string may hold a zero byte and every number is a
+    /// `number`.
     package static func joseObject(_ bytes: [UInt8]) -> JSONValue? {
         let value = try? parse(bytes, flags: JSON_DECODE_INT_AS_REAL)
         return value?.members == nil ? nil : value

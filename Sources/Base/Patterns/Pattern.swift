@@ -41,7 +41,7 @@ package final class Pattern: Sendable {
 
     /// The byte ranges of the first match at or after `offset`, then of each group.
     ///
-    /// The range of a group that took no part is empty.
+    /// The range of a group that did not participate in the match is empty.
     package func firstMatch(in name: String, from offset: Int) -> [Range<Int>]? {
         var bounds = [Int](repeating: 0, count: 2 * (groupCount + 1))
         guard cre2_find(compiled, name, name.utf8.count, offset, &bounds) else { return nil }

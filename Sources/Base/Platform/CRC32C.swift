@@ -2,7 +2,7 @@ import CISAL
 
 /// CRC-32C (Castagnoli), as Kafka's record batches and our own files use it.
 public enum CRC32C {
-    /// The checksum of `bytes`, or of all bytes so far when `previous` is that of those before.
+    /// Returns the checksum of `bytes`; pass the checksum of the preceding bytes to continue it.
     public static func checksum(
         _ bytes: UnsafeRawBufferPointer,
         continuing previous: UInt32 = 0

@@ -3,9 +3,10 @@ import Synchronization
 
 /// An exact sum that many threads change and compare with a limit, without sharing a cache line.
 ///
-/// Each processor takes credit from the shared total in blocks, and pays small changes from that. The
-/// total is thus an upper bound. Once it reaches a limit the unused credit is subtracted, so no result
-/// depends on where credit lies, and an idle processor need not return any.
+/// Each processor takes credit from the shared total in blocks, and pays for small changes from its
+/// credit. The total is thus an upper bound. Once it reaches a limit, the unused credit is
+/// subtracted, so no result depends on which processor holds credit, and an idle processor need not
+/// return any.
 package final class CreditCounter: @unchecked Sendable {
     // Unchecked: the cells are atomics.
     private static let stride = StripedCells.alignment / MemoryLayout<Atomic<Int>>.stride
@@ -14,7 +15,7 @@ package final class CreditCounter: @unchecked Sendable {
     private let stripes = StripedCells.stripeCount
     /// The total, and then each stripe's credit, `stride` apart.
     private let cells: UnsafeMutablePointer<Atomic<Int>>
-    /// Counts the moves of credit, and keeps them apart from exact reads.
+    /// Counts the transfers of credit; its lock excludes them during exact reads.
     private let transfers = Mutex(0)
 
     /// All unused credit stays within a sixteenth of `limit`.
@@ -49,12 +50,12 @@ package final class CreditCounter: @unchecked Sendable {
         }
     }
 
-    /// One load while the sum is well below `limit`.
+    /// Returns whether the sum has reached `limit`, with a single load while it is well below.
     package func reaches(_ limit: Int) -> Bool {
         cells[0].load(ordering: .sequentiallyConsistent) >= limit && value >= limit
     }
 
-    /// Visits every stripe.
+    /// The exact sum, which visits every stripe.
     package var value: Int {
         transfers.withLock { _ in
             var sum = cells[0].load(ordering: .sequentiallyConsistent)

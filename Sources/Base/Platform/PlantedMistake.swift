@@ -1,14 +1,14 @@
 #if CHRONIK_PLANT
-/// Mistakes that code makes on purpose in builds with `CHRONIK_PLANT`, and in no others.
+/// Deliberate bugs that exist only in builds with `CHRONIK_PLANT`.
 ///
-/// They show that the simulation of whole clusters would find them. One is in force at a time, for
-/// the whole process. Those of the Raft core are `PlantedFault`.
-/// Each module declares its own in `SimulationHooks.swift`, so a new one rebuilds nothing below it.
+/// They show that the cluster simulation detects such bugs. One is enabled at a time, for the whole
+/// process. Those of the Raft core are `PlantedFault`. Each module declares its own in
+/// `SimulationHooks.swift`, so adding one rebuilds no lower module.
 package struct PlantedMistake: Equatable, Sendable {
     private let line: Int
     private let file: String
 
-    /// The place of its declaration identifies a mistake.
+    /// Creates a mistake that is identified by the source location of its declaration.
     package init(line: Int = #line, file: String = #fileID) {
         self.line = line
         self.file = file

@@ -2,7 +2,7 @@
 @usableFromInline
 package struct Queue<Element> {
     // Without the type's attribute, other modules would not specialize the inlinable members.
-    /// Their number is 0 or a power of two.
+    /// The slots of the ring, whose count is 0 or a power of two.
     @usableFromInline var places: [Element?] = []
     @usableFromInline var head = 0
     @usableFromInline var used = 0
@@ -24,7 +24,7 @@ package struct Queue<Element> {
     /// Takes the first, if there is one.
     @inlinable @discardableResult package mutating func popFirst() -> Element? {
         guard !isEmpty else { return nil }
-        // The memory of a burst is given back.
+        // Shrink, to free the memory that a burst used.
         if places.count > 256, used <= places.count / 4 { resize(to: places.count / 2) }
         let place = head
         head = (head + 1) & (places.count - 1)

@@ -1,4 +1,4 @@
-/// A small, fast random generator whose whole future follows from its seed (SplitMix64).
+/// A small, fast random generator whose output depends only on its seed (SplitMix64).
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
@@ -12,7 +12,7 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable {
         return z ^ (z >> 31)
     }
 
-    /// A number below `bound`, which is above zero.
+    /// Returns a number in `0..<bound`; `bound` must be positive.
     public mutating func below(_ bound: Int) -> Int {
         precondition(bound > 0, "a number below \(bound)")
         return Int(next() % UInt64(bound))
@@ -23,6 +23,6 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable {
         below(denominator) < numerator
     }
 
-    /// A generator of its own, so that one part's draws do not shift another's.
+    /// Returns an independent generator, so that one component's draws do not shift another's.
     public mutating func fork() -> SeededGenerator { SeededGenerator(seed: next()) }
 }

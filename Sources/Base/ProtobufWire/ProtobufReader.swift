@@ -9,11 +9,11 @@ package enum ProtobufError: Error, Equatable, Sendable {
     case invalidUTF8
     /// More repeated elements than a message may have.
     case tooManyElements(limit: Int)
-    /// A field that must be there is not, or a number that stands for something stands for nothing.
+    /// A required field is missing, or an enumeration has an unknown number.
     case invalid(String)
 }
 
-/// A field as it is on the wire; what it means its number says.
+/// A field in its wire form; its number determines its meaning.
 package struct ProtobufField {
     package enum Value {
         case varint(UInt64)
@@ -33,10 +33,9 @@ package struct ProtobufField {
     }
 }
 
-/// Takes the fields of a message one by one; bytes are shared, never copied.
+/// Reads the fields of a message one by one, sharing bytes instead of copying them.
 ///
-/// Fields of another wire type than expected are left alone like unknown ones, as the format asks
-/// for.
+/// As the format requires, a field with an unexpected wire type is ignored like an unknown one.
 package struct ProtobufReader {
     private static let maxGroupDepth = 64
 

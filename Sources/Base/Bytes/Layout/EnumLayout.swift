@@ -29,7 +29,7 @@ package struct Case<Value>: Sendable {
         read = { (reader) throws(MalformedBytes) in make(repeat try (each readers)(&reader)) }
     }
 
-    /// Without a pack in it, so that a case which does not match looks up no types.
+    /// Has no parameter pack, so that a case which does not match looks up no type metadata.
     private static func writer<Parts>(
         _ tag: UInt8,
         _ values: @escaping @Sendable (Value) -> Parts?,

@@ -74,8 +74,9 @@ extension String: BinaryCodable {
 
     /// The length 0xffff stands for `nil`.
     ///
-    /// The encoder cuts a text to what the length can express. Only a client's string of over 21,844
-    /// bytes, which take up to three each here, is that long, and no name or value may be.
+    /// The encoder truncates a text to the maximum length. Only a client's string of over 21,844
+    /// bytes can be that long, since each of its bytes takes up to three here, and no valid name or
+    /// value is.
     package static let optionalLayout = Layout<String?>(minimumSize: 2) { text, writer in
         guard var text else { return writer.write(UInt16.max) }
         while text.utf8.count >= Int(UInt16.max) { text.unicodeScalars.removeLast() }
@@ -126,7 +127,7 @@ extension Layout<ByteSlice> {
 }
 
 extension Layout<[UInt8]> {
-    /// Exactly so many bytes, without a length.
+    /// Exactly `count` bytes, without a length.
     package static func bytes(count: Int) -> Layout {
         Layout(minimumSize: count) { bytes, writer in
             writer.write(ByteSlice(bytes))

@@ -52,7 +52,7 @@ package struct Layout<Value>: Sendable {
         }
     }
 
-    /// The same bytes for a type that has no value for some of them.
+    /// The same bytes for another type, whose conversion may fail.
     package func map<Other>(
         _ decoded: @escaping @Sendable (Value) -> Other?,
         encoding encoded: @escaping @Sendable (Other) -> Value,

@@ -16,7 +16,7 @@ package enum ByteSize {
         }
     }
 
-    /// In the largest binary unit that says it exactly.
+    /// Formats a size in the largest binary unit that represents it exactly.
     package static func text(_ bytes: Int) -> String {
         let unit = units.prefix(4).first { bytes != 0 && bytes % $0.factor == 0 }
         return unit.map { "\(bytes / $0.factor)\($0.name)" } ?? "\(bytes)"
@@ -49,9 +49,9 @@ package enum TimeUnit: Int, Sendable {
         (["d", "day", "days"], 86_400_000),
     ]
 
-    /// A number of this unit out of `90s`, `7d` or a bare number, which counts in this unit.
+    /// Parses `90s`, `7d` or a number without a unit into a count of this unit.
     ///
-    /// `nil` when it is no duration or no whole number of this unit.
+    /// The result is `nil` if the text is not a duration, or not a whole number of this unit.
     package func parse(_ text: String) -> Int? {
         if text == "-1" { return -1 }
         guard let milliseconds = milliseconds(in: text), milliseconds % rawValue == 0 else {
@@ -60,11 +60,11 @@ package enum TimeUnit: Int, Sendable {
         return milliseconds / rawValue
     }
 
-    /// The same in milliseconds, whatever a bare number counts in.
+    /// Parses a duration into milliseconds; a number without a unit is in this unit.
     package func milliseconds(in text: String) -> Int? {
         var rest = text[...]
         var total = 0
-        // One term after another, as in `1h30m`; only a number that stands alone may be bare.
+        // Parse one term at a time, as in `1h30m`. Only a single number may omit its unit.
         repeat {
             let number = rest.prefix { $0.isNumber || $0 == "." }
             let term = rest[
@@ -88,7 +88,7 @@ package enum TimeUnit: Int, Sendable {
         return word == "M" ? nil : longNames.first { $0.names.contains(word.lowercased()) }?.factor
     }
 
-    /// In the largest unit that says it exactly.
+    /// Formats a duration in the largest unit that represents it exactly.
     package func text(_ amount: Int) -> String {
         let (milliseconds, overflow) = amount.multipliedReportingOverflow(by: rawValue)
         guard amount > 0, !overflow else { return "\(amount)" }
@@ -114,7 +114,7 @@ private enum Quantity {
         }
     }
 
-    /// The part of `factor` after the point, if it is whole: `.5` of 1024 is 512.
+    /// Returns the fraction `digits` of `factor` if it is a whole number: `.5` of 1024 is 512.
     private static func fraction(_ digits: Substring, of factor: Int) -> Int? {
         guard (1...6).contains(digits.count), let value = Int(digits) else { return nil }
         var scale = 1

@@ -1,6 +1,6 @@
-/// Finds the name that somebody who mistyped one most likely meant.
+/// Suggests the name that a mistyped word most likely means.
 package enum Spelling {
-    /// The nearest of `candidates`, or `nil` when none is near; the first of equals.
+    /// Returns the nearest candidate, the first on a tie, or `nil` if none is near.
     package static func nearest(to word: String, among candidates: [String]) -> String? {
         let limit = max(2, word.count / 3)
         var best: (word: String, distance: Int)?
@@ -13,12 +13,12 @@ package enum Spelling {
         return best?.word
     }
 
-    /// The sentence's tail that names the nearest, or nothing.
+    /// Returns a "did you mean" suffix for the nearest candidate, or an empty string.
     package static func suggestion(for word: String, among candidates: [String]) -> String {
         nearest(to: word, among: candidates).map { "; did you mean \($0)?" } ?? ""
     }
 
-    /// Insertions, deletions, replacements and swaps of neighbours that turn one into the other.
+    /// The edit distance, counting insertions, deletions, replacements and swaps of neighbours.
     package static func distance(_ left: String, _ right: String) -> Int {
         let (a, b) = (Array(left.utf8), Array(right.utf8))
         if a.isEmpty || b.isEmpty { return max(a.count, b.count) }

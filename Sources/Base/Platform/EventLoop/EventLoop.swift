@@ -1,20 +1,20 @@
-/// A thread of execution that actors and tasks are pinned to.
+/// A thread of execution to which actors and tasks are pinned.
 ///
-/// Works in turns: run what is ready until nothing is, call the end-of-turn hooks (which gather
-/// what the turn produced, and may make more work), then wait for the network, a timer or another
-/// thread. ``RealPlatform`` runs each on a thread of its own over libuv; the simulator runs all of
-/// them on one seeded scheduler.
+/// A loop works in turns. It runs all ready work, then calls the end-of-turn hooks, which batch the
+/// turn's output and may create more work. Then it waits for the network, a timer or another
+/// thread. ``RealPlatform`` runs each loop on its own thread over libuv, and the simulator runs all
+/// loops on one seeded scheduler.
 ///
-/// Other work may run at any `await`, also at one that has nothing to wait for.
+/// Other work may run at any `await`, even one that has nothing to wait for.
 open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
     // Unchecked: everything but `execute` and `enqueue` is confined to the loop's own thread.
     public let index: Int
     public let clock: any Clock
     private var endOfTurnHooks: [() -> Void] = []
-    /// By the index of their destination.
+    /// Indexed by the destination loop's index.
     private var mailboxes: [LoopMailbox] = []
     private var filledMailboxes: [LoopMailbox] = []
-    /// How often the implementation has looked at the network and the timers.
+    /// The number of times that the implementation has polled the network and the timers.
     package final var pollCount: UInt64 = 0
 
     public init(index: Int, clock: any Clock) {
@@ -22,13 +22,12 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         self.clock = clock
     }
 
-    // MARK: What an implementation provides
+    // MARK: Provided by implementations
 
     /// Whether the caller runs on this loop.
     open var isCurrent: Bool { preconditionFailure("an event loop without an implementation") }
 
-    /// Runs `body` on this loop, after everything the same thread handed to it before; callable from any
-    /// thread.
+    /// Runs `body` on this loop, after the calling thread's earlier work; callable from any thread.
     open func execute(_ body: @escaping @Sendable () -> Void) {
         preconditionFailure("an event loop without an implementation")
     }
@@ -42,7 +41,7 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         preconditionFailure("an event loop without an implementation")
     }
 
-    /// Takes an address on this loop; connections are refused until ``Listener/listen()``.
+    /// Binds an address on this loop; connections are refused until ``Listener/listen()``.
     open func bind(_ address: SocketAddress) throws(NetworkError) -> Listener {
         preconditionFailure("an event loop without an implementation")
     }
@@ -56,18 +55,19 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         preconditionFailure("an event loop without an implementation")
     }
 
-    /// Runs a blocking call that usually returns within a millisecond, without waking another thread.
+    /// Runs a blocking call that usually returns within a millisecond, without waking another
+    /// thread.
     ///
-    /// Only from the loop. `call` must touch nothing of the loop, as if it ran on `worker`, where it
-    /// does run if the loop cannot afford it. A real loop runs it after the turn, and goes on
-    /// on another thread if it takes long. By default it runs at once: no simulated call blocks.
+    /// Call this only from the loop. `call` must not touch the loop's state, because it runs on
+    /// `worker` if the loop cannot afford it. A real loop runs it after the turn, and continues on
+    /// another thread if it takes long. By default it runs at once, since no simulated call blocks.
     package func executeBlocking(orOn worker: Worker, _ call: @escaping @Sendable () -> Void) {
         call()
     }
 
-    // MARK: What follows from it
+    // MARK: Derived operations
 
-    /// Takes an address on this loop, and connections from now on.
+    /// Binds an address on this loop and starts listening.
     public final func listen(_ address: SocketAddress) throws(NetworkError) -> Listener {
         let listener = try bind(address)
         do throws(NetworkError) {
@@ -93,10 +93,11 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         filledMailboxes.removeAll(keepingCapacity: true)
     }
 
-    /// Runs `body` on another loop of the same platform, once this turn has ended; only from this loop.
+    /// Runs `body` on another loop of the same platform after this turn; call it only from this
+    /// loop.
     ///
-    /// All that a turn has for one loop shares one wake-up. Bodies keep their order, but what is given
-    /// to ``execute(_:)`` may overtake them.
+    /// All of a turn's bodies for one loop share one wake-up. They keep their order, but work
+    /// passed to ``execute(_:)`` may overtake them.
     package final func handOver(to loop: EventLoop, _ body: @escaping @Sendable () -> Void) {
         precondition(isCurrent, "a hand-over from outside the loop")
         while mailboxes.count <= loop.index { mailboxes.append(LoopMailbox()) }

@@ -8,10 +8,10 @@ extension LoopActor {
         loop.asUnownedSerialExecutor()
     }
 
-    /// Runs `body` at once, isolated to this actor: for timers and callbacks on its loop.
+    /// Runs `body` at once, isolated to this actor, for timers and callbacks on its loop.
     ///
-    /// A precondition: the caller runs on ``loop``. `assumeIsolated` checks the same by way of the
-    /// runtime, in a thousand instructions more, and a produce would pay for that several times.
+    /// The caller must run on ``loop``. `assumeIsolated` makes the same check through the runtime,
+    /// which costs a thousand more instructions, several times per produce.
     @inlinable @inline(__always)
     package nonisolated func onLoop(_ body: @escaping (isolated Self) -> Void) {
         precondition(loop.isCurrent, "isolation to another loop")
@@ -19,7 +19,8 @@ extension LoopActor {
     }
 }
 
-/// In a struct a function keeps its representation when it is cast; bare, it is wrapped twice.
+/// Wraps a function in a struct, in which a cast keeps its representation; a bare one is wrapped
+/// twice.
 @usableFromInline
 struct IsolatedCall<Owner: Actor> {
     let body: (isolated Owner) -> Void
@@ -28,7 +29,7 @@ struct IsolatedCall<Owner: Actor> {
     init(_ body: @escaping (isolated Owner) -> Void) { self.body = body }
 }
 
-/// An ``IsolatedCall`` without its isolation, which only the compiler knows of.
+/// An ``IsolatedCall`` without its isolation, which exists only at compile time.
 @usableFromInline
 struct PlainCall<Owner: Actor> {
     @usableFromInline let body: (Owner) -> Void

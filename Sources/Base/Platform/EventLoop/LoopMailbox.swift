@@ -1,10 +1,11 @@
 import Synchronization
 
-/// Carries work from one event loop to one other, in order, a turn's worth at a time.
+/// Carries work from one event loop to another, in order, in one batch per turn.
 ///
-/// Its arrays take turns, so a steady load allocates nothing.
+/// Its arrays are swapped and reused, so a steady load allocates nothing.
 final class LoopMailbox: @unchecked Sendable {
-    // Unchecked: `running` is confined to the destination, and the rest but `sent` to the source.
+    // Unchecked: `running` is confined to the destination, and the rest except `sent` to the
+    // source.
 
     /// A bare closure would be wrapped whenever it enters or leaves an array.
     private struct Item {

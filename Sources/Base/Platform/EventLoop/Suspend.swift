@@ -8,7 +8,7 @@ package func suspend(
     unless isOver: @autoclosure () -> Bool,
     _ register: (UnsafeContinuation<Void, Never>) -> Void
 ) async {
-    // Only saves the suspension.
+    // This early check only saves a suspension.
     if isOver() { return }
     await withUnsafeContinuation { if isOver() { $0.resume() } else { register($0) } }
 }

@@ -4,7 +4,7 @@ package actor TimedWorkers: LoopActor {
     private var idle: [Worker]
     private var lastID = 0
     private var waiting: [(id: Int, start: @Sendable (Worker) -> Void)] = []
-    /// Of the calls that have not been answered.
+    /// The timeouts of the calls that have not returned.
     private var timers: [Int: LoopTimer] = [:]
 
     package init(_ workers: [Worker], loop: EventLoop) {
@@ -12,7 +12,9 @@ package actor TimedWorkers: LoopActor {
         idle = workers
     }
 
-    /// `nil` after `timeout` nanoseconds; `body` then never starts, or runs on without a caller.
+    /// Runs `body`, or returns `nil` after `timeout` nanoseconds.
+    ///
+    /// After a timeout, `body` either never starts or keeps running without a caller.
     package func run<T: Sendable>(timeout: Int64, _ body: @escaping @Sendable () -> T) async -> T? {
         lastID += 1
         let id = lastID

@@ -1,4 +1,4 @@
-/// Timers by deadline, first made first among equals: a binary heap.
+/// A binary heap of timers, ordered by deadline and then by insertion.
 public struct TimerQueue {
     private struct Slot {
         let deadline: Int64
@@ -12,13 +12,13 @@ public struct TimerQueue {
 
     private var heap: [Slot] = []
     private var nextOrder: UInt64 = 0
-    /// So many timers are looked through for those that were cancelled.
+    /// The size at which cancelled timers are next purged.
     private var purgeAt = leastPurged
     private static let leastPurged = 1024
 
     public init() {}
 
-    /// With some that were cancelled.
+    /// The number of timers, including cancelled ones that are not purged yet.
     public var count: Int { heap.count }
 
     public var nextDeadline: Int64? { heap.first?.deadline }
@@ -28,7 +28,7 @@ public struct TimerQueue {
         let slot = Slot(deadline: timer.deadline, order: nextOrder, timer: timer)
         nextOrder += 1
         heap.append(slot)
-        // A hole rises until the new one fits into it: each that is passed is moved once.
+        // Sift a hole up until the new slot fits, so that each parent is moved only once.
         heap.withUnsafeMutableBufferPointer { heap in
             guard let start = heap.baseAddress else { return }
             var hole = heap.count - 1
@@ -44,15 +44,15 @@ public struct TimerQueue {
         }
     }
 
-    /// Lets go of cancelled timers, which would stay until they are due.
+    /// Removes cancelled timers, which would otherwise stay until they are due.
     private mutating func purge() {
         heap.removeAll { $0.timer.body == nil }
-        // What is sorted is a heap.
+        // A sorted array is a valid heap.
         heap.sort(by: <)
         purgeAt = max(Self.leastPurged, 2 * heap.count)
     }
 
-    /// The earliest timer due at `now`, removed; `nil` when none is.
+    /// Removes and returns the earliest timer that is due at `now`, or `nil` if none is.
     public mutating func popDue(at now: Int64) -> LoopTimer? {
         guard let first = heap.first, first.deadline <= now else { return nil }
         let last = heap.removeLast()
@@ -60,7 +60,7 @@ public struct TimerQueue {
         return first.timer
     }
 
-    /// Puts a slot in the place of the first, and down to where it belongs.
+    /// Replaces the root with `slot`, and sifts it down.
     private mutating func sift(_ slot: Slot) {
         heap.withUnsafeMutableBufferPointer { heap in
             guard let start = heap.baseAddress else { return }

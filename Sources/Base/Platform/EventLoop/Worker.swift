@@ -1,4 +1,4 @@
-/// A place where blocking calls are allowed: a thread that runs what it is given, in order.
+/// A thread for blocking calls, which runs its jobs in order.
 ///
 /// It keeps blocking calls off event loops. For small WAL syncs on a fast disk, see decision 14.
 open class Worker: @unchecked Sendable {
@@ -6,25 +6,25 @@ open class Worker: @unchecked Sendable {
     // synchronise.
     public init() {}
 
-    /// Runs `body` after everything given before it.
+    /// Runs `body` after all earlier jobs.
     open func execute(_ body: @escaping @Sendable () -> Void) {
         preconditionFailure("a worker without an implementation")
     }
 
-    /// Runs `body` once `nanoseconds` have passed, before what arrives later.
+    /// Runs `body` once `nanoseconds` have passed, ahead of jobs that arrive later.
     open func execute(after nanoseconds: Int64, _ body: @escaping @Sendable () -> Void) {
         preconditionFailure("a worker without an implementation")
     }
 
-    /// Finishes what was given and ends the thread; nothing may be given afterwards.
+    /// Finishes the submitted jobs and ends the thread; no job may be submitted afterwards.
     open func stop() {
         preconditionFailure("a worker without an implementation")
     }
 
-    /// For a worker that allocates blocks of many megabytes again and again: their pages are reused.
+    /// Makes a worker that repeatedly allocates blocks of many megabytes reuse their pages.
     package func reuseLargeBuffers() {}
 
-    /// Runs `body` here and comes back with its result.
+    /// Runs `body` on the worker and returns its result.
     public final func run<T: Sendable>(_ body: @escaping @Sendable () -> T) async -> T {
         await withUnsafeContinuation { continuation in
             execute { continuation.resume(returning: body()) }

@@ -1,6 +1,6 @@
-/// Where a node's own certificate, its key and the authorities' certificates are, all PEM.
+/// The paths of a node's certificate, its key and the trusted authorities, all in PEM.
 package struct CredentialFiles: Sendable, Equatable {
-    /// The node's certificate first, then those between it and an authority.
+    /// The node's certificate, followed by any intermediate certificates.
     package var certificate: String
     package var key: String
     package var authority: String

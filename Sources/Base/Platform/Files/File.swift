@@ -1,11 +1,11 @@
 public import Bytes
 
-/// An open file; every call blocks, so none is made on an ``EventLoop``.
+/// An open file; every call blocks, so none may be made on an ``EventLoop``.
 ///
-/// Closes itself when nobody holds it any more.
+/// The file is closed when its last reference is released.
 open class File: @unchecked Sendable {
-    // Unchecked: positional reads and writes are safe from any thread; who writes where is the
-    // owner's concern.
+    // Unchecked: positional reads and writes are safe from any thread; the owner coordinates
+    // writes.
     public let path: String
 
     public init(path: String) { self.path = path }
@@ -21,7 +21,7 @@ open class File: @unchecked Sendable {
         preconditionFailure("a file without an implementation")
     }
 
-    /// Writes all of `bytes` or throws; what a failed write left behind is unknown.
+    /// Writes all of `bytes` or throws; after a failure, the range's content is unknown.
     open func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
         preconditionFailure("a file without an implementation")
     }
@@ -42,15 +42,15 @@ open class File: @unchecked Sendable {
     /// Advises that this handle reads in order, so that the kernel reads further ahead.
     package func adviseSequentialReads() {}
 
-    /// How many names the file has; `nil` if that is not known.
+    /// Returns the file's number of hard links, or `nil` if it is unknown.
     open func linkCount() -> Int? { nil }
 
     /// Whether it is certain that nothing else has the file open, in any process.
     open func isOnlyHandle() -> Bool { false }
 
-    /// Makes everything written so far survive a power cut (`fdatasync`).
+    /// Makes all earlier writes durable (`fdatasync`).
     ///
-    /// After an error nothing may be assumed about any earlier write: never call it again.
+    /// After an error, any earlier write may be lost, so never retry it.
     open func sync() throws(FileError) {
         preconditionFailure("a file without an implementation")
     }
@@ -63,7 +63,8 @@ open class File: @unchecked Sendable {
         preconditionFailure("a file without an implementation")
     }
 
-    /// Makes `offset..<offset+length` exist, without writing it: reads as zeros until written.
+    /// Allocates `offset..<offset+length` without writing it; the range reads as zeros until
+    /// written.
     open func allocate(_ length: Int, at offset: Int) throws(FileError) {
         preconditionFailure("a file without an implementation")
     }

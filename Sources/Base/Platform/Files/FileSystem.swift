@@ -1,27 +1,27 @@
 public import Bytes
 
-/// The files of a node; every call blocks, so none is made on an ``EventLoop``.
+/// The file system of a node; every call blocks, so none may be made on an ``EventLoop``.
 ///
 /// A created, renamed or removed name survives a power cut only after ``syncDirectory(_:)``.
 open class FileSystem: @unchecked Sendable {
     // Unchecked: stateless over the kernel, or synchronised by the simulator's single thread.
     public enum Mode: Sendable {
         case read
-        /// Must exist.
+        /// Opens a file that must exist.
         case readWrite
-        /// Made if it does not exist; kept as it is if it does.
+        /// Creates the file if it does not exist, and otherwise keeps its content.
         case create
-        /// Made empty, whether it existed or not.
+        /// Creates the file, or truncates it if it exists.
         case replace
     }
 
     public init() {}
 
-    /// Opens a file, `direct` if its owner aligns everything itself.
+    /// Opens a file, with `direct` I/O if the caller aligns all accesses.
     ///
-    /// Direct access bypasses the page cache (`O_DIRECT`): offsets, lengths and addresses of reads
-    /// and writes must be multiples of ``directAlignment``. Falls back to buffered access where
-    /// the file system has no direct one.
+    /// Direct I/O bypasses the page cache (`O_DIRECT`): offsets, lengths and addresses of reads and
+    /// writes must be multiples of ``directAlignment``. It falls back to buffered I/O if the file
+    /// system does not support it.
     open func open(_ path: String, _ mode: Mode, direct: Bool) throws(FileError) -> File {
         preconditionFailure("a file system without an implementation")
     }
@@ -41,7 +41,7 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
-    /// Makes the directory and those above it; one that exists is fine.
+    /// Creates a directory and its parents, unless they exist.
     open func createDirectory(_ path: String) throws(FileError) {
         preconditionFailure("a file system without an implementation")
     }
@@ -56,7 +56,7 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
-    /// Gives the file `from` a second name; there is no file `to`.
+    /// Creates the hard link `to`, which must not exist, for the file `from`.
     open func link(_ from: String, to: String) throws(FileError) {
         preconditionFailure("a file system without an implementation")
     }
@@ -65,7 +65,7 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
-    /// Makes the name of a directory durable, also where its parent may not be opened.
+    /// Makes a directory's name durable, even if its parent cannot be opened.
     open func syncName(of path: String) throws(FileError) {
         try syncDirectory(Self.parent(of: path))
     }
@@ -83,19 +83,20 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
-    /// The path from the root of a file or directory that exists.
+    /// Returns the absolute path of an existing file or directory.
     open func absolutePath(_ path: String) throws(FileError) -> String { path }
 
-    /// Takes the directory for this process alone until the returned lock is gone.
+    /// Locks `path` exclusively for this process, until the returned lock is released.
     ///
-    /// - Throws: `EAGAIN` when another process holds it.
+    /// - Throws: A `FileError` with the reason `locked` (`EAGAIN`) if another process holds the
+    ///   lock.
     open func lock(_ path: String) throws(FileError) -> AnyObject {
         preconditionFailure("a file system without an implementation")
     }
 }
 
 extension FileSystem {
-    /// Replaces a small file so that a power cut leaves either the old or the new one, whole.
+    /// Replaces a small file so that a power cut leaves either the complete old or new content.
     public final func replaceAtomically(_ path: String, with bytes: ByteSlice) throws(FileError) {
         let temporary = path + ".tmp"
         let file = try open(temporary, .replace)
@@ -118,7 +119,7 @@ extension FileSystem {
         return storage.slice(0..<count)
     }
 
-    /// Removes a directory and all in it; one that does not exist is fine.
+    /// Removes a directory and its contents, if it exists.
     public final func removeTree(_ path: String) throws(FileError) {
         guard exists(path) else { return }
         if let names = try? list(path) {

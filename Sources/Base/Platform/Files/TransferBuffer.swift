@@ -1,13 +1,13 @@
 import Glibc
 import Synchronization
 
-/// Memory that large direct reads and writes go through, lent from a pool of the process.
+/// A buffer for large direct reads and writes, borrowed from a process-wide pool.
 ///
-/// It lies in huge pages where the kernel has them: the disk is then handed one piece instead of one
-/// for each 4 KiB (docs/decisions/0029-direct-io-goes-through-huge-pages.md). The pool keeps as many
-/// as were ever lent at once; what the last borrower left in one is still there.
+/// It uses huge pages if the kernel has them, so that the disk gets one segment instead of one per
+/// 4 KiB (docs/decisions/0029-direct-io-goes-through-huge-pages.md). The pool keeps as many buffers
+/// as were ever borrowed at once. A buffer still holds its previous borrower's bytes.
 package struct TransferBuffer: ~Copyable, Sendable {
-    /// Bytes of each; a huge page of it takes memory once it is touched.
+    /// The size of each buffer; each of its huge pages uses memory only once it is touched.
     package static let capacity = 2 * hugePage
 
     private static let hugePage = 2 << 20
@@ -27,16 +27,16 @@ package struct TransferBuffer: ~Copyable, Sendable {
         Self.pool.withLock { $0.append(mapping) }
     }
 
-    /// Aligned for direct I/O; valid as long as the buffer lives.
+    /// The buffer's address, aligned for direct I/O and valid during the buffer's lifetime.
     package var start: UnsafeMutableRawPointer { mapping.start }
 
-    /// Not from the allocator, whose memory may lie in small pages already.
+    /// Maps fresh memory, because the allocator's memory may already be in small pages.
     private static func map() -> Mapping {
         let (access, kind) = (PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS)
         guard let base = mmap(nil, capacity + hugePage, access, kind, -1, 0), base != MAP_FAILED
         else { fatalError("no memory for a buffer of \(capacity) bytes: error \(errno)") }
         let start = base + (-Int(bitPattern: base) & (hugePage - 1))
-        // A kernel without huge pages refuses, and small ones do as well.
+        // A kernel without huge pages refuses this, and small pages work too.
         madvise(start, capacity, MADV_HUGEPAGE)
         return Mapping(start: start)
     }

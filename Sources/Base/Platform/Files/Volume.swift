@@ -2,10 +2,10 @@
 ///
 /// Open it before the writes that it is to cover: it reports the errors that occur from then on.
 public protocol Volume: Sendable {
-    /// Whether a directory is on this volume; of one that does not exist, whether its parent is.
+    /// Returns whether a directory, or its parent if it does not exist, is on this volume.
     func contains(_ directory: String) -> Bool
 
-    /// Makes a directory in an existing one, without a sync; one that exists is fine.
+    /// Creates a directory in an existing parent, without a sync, unless it exists.
     func createDirectory(_ path: String) throws(FileError)
 
     /// Swaps the names of two files in one directory, atomically and without a sync.

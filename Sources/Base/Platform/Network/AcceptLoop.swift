@@ -1,8 +1,8 @@
 extension Listener {
-    /// Hands every connection to `take`, until the listener is closed.
+    /// Passes every connection to `take`, until the listener is closed.
     ///
-    /// One that cannot be accepted, as when the process may open no more files, is logged, and tried
-    /// again a moment later.
+    /// If accepting fails, as when the process has reached its limit of open files, the error is
+    /// logged and the call is retried shortly afterwards.
     package func acceptAll(
         on loop: EventLoop,
         log: Logger,
@@ -14,7 +14,8 @@ extension Listener {
             do throws(NetworkError) {
                 take(try await accept())
                 count &+= 1
-                // However fast they come, the others on the loop have their turn.
+                // Yield regularly, so that a flood of connections cannot starve the loop's other
+                // work.
                 if count % 16 == 0 { await loop.sleep(nanoseconds: 0) }
             } catch .closed {
                 return

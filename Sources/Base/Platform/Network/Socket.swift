@@ -1,45 +1,46 @@
 public import Bytes
 import Glibc
 
-/// A connected stream, confined to the loop it was made on.
+/// A connected stream, confined to the loop that created it.
 ///
-/// One reader and one writer at a time; both return without suspending when the kernel has, or
-/// takes, the bytes at once.
+/// It allows one reader and one writer at a time. Both return without suspending if the kernel can
+/// provide or accept the bytes at once.
 open class Socket: @unchecked Sendable {
     // Unchecked: confined to its loop, which implementations check.
     public init() {}
 
-    /// The other side, for log lines.
+    /// The peer's address, for log lines.
     open var peer: String { preconditionFailure("a socket without an implementation") }
 
-    /// Reads what is there, at least one byte; 0 when the peer has closed its side.
+    /// Reads at least one byte and returns the count, or 0 if the peer has closed its side.
     open func read(into buffer: UnsafeMutableRawBufferPointer) async throws(NetworkError) -> Int {
         preconditionFailure("a socket without an implementation")
     }
 
-    /// The next byte, which stays to be read; `nil` when the peer has closed its side.
+    /// Returns the next byte without consuming it, or `nil` if the peer has closed its side.
     open func peek() async throws(NetworkError) -> UInt8? {
         preconditionFailure("a socket without an implementation")
     }
 
-    /// Writes all of it, memory pieces gathered and file pieces by `sendfile`.
+    /// Writes the whole rope: memory pieces with gathering writes, and file pieces with `sendfile`.
     open func write(_ rope: ByteRope) async throws(NetworkError) {
         preconditionFailure("a socket without an implementation")
     }
 
-    /// Gives the open connection to whoever adopts it next, unread bytes and all; this socket is
-    /// as good as closed, and nobody may be reading or writing.
+    /// Detaches the open connection, with its unread bytes, so that another loop can adopt it.
+    ///
+    /// No read or write may be in progress. Afterwards this socket behaves as if it were closed.
     open func detach() -> AcceptedConnection {
         preconditionFailure("a socket without an implementation")
     }
 
-    /// Writes what is taken without waiting and returns how much that was.
+    /// Writes as many bytes as possible without waiting, and returns their number.
     ///
-    /// 0 also when the connection has ended: ``write(_:)`` tells; and by default. Not while a writer is
-    /// suspended.
+    /// It returns 0 by default, and also if the connection has ended, which ``write(_:)`` then
+    /// reports. Do not call it while a writer is suspended.
     open func writeNow(_ bytes: ByteSlice) -> Int { 0 }
 
-    /// The same for bytes in several pieces; it stops before a piece that lies in a file.
+    /// Writes as much of a rope as possible without waiting, up to its first file piece.
     ///
     /// By default, a rope of several pieces is left to ``write(_:)``.
     open func writeNow(_ rope: ByteRope) -> Int { rope.contiguous.map { writeNow($0) } ?? 0 }
@@ -47,10 +48,11 @@ open class Socket: @unchecked Sendable {
     /// Ends both directions; a suspended reader or writer gets ``NetworkError/closed``.
     open func close() { preconditionFailure("a socket without an implementation") }
 
-    /// Like ``close()``, but what the system has not sent yet is dropped and its memory freed.
+    /// Like ``close()``, but discards the bytes that the kernel has not sent, and frees their
+    /// memory.
     open func abort() { close() }
 
-    /// Makes writes wait while the system holds about so many bytes that it could not send yet.
+    /// Makes writes wait while the kernel holds about `count` unsent bytes.
     ///
     /// Bytes that are sent and not yet acknowledged do not count. Does nothing by default.
     open func limitUnsentBytes(to count: Int) {}
@@ -73,13 +75,14 @@ open class Listener: @unchecked Sendable {
     // Unchecked: confined to its loop.
     public init() {}
 
-    /// Where it listens, with the port the system chose if 0 was asked for.
+    /// The listening address, with the port that the system chose if 0 was requested.
     open var address: SocketAddress { preconditionFailure("a listener without an implementation") }
 
-    /// Takes connections from now on; until then they are refused.
+    /// Starts accepting connections, which are refused until then.
     ///
-    /// - Throws: ``NetworkError/cannotListen(address:reason:)`` also when another process has begun to
-    ///   listen there since the address was taken.
+    /// - Throws: ``NetworkError/cannotListen(address:reason:)``, also if another process has
+    ///   started
+    ///   listening on the address since it was bound.
     open func listen() throws(NetworkError) {
         preconditionFailure("a listener without an implementation")
     }
@@ -119,7 +122,7 @@ public struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// Why the network did not do what was asked.
+/// The reason why a network operation failed.
 public enum NetworkError: Error, Equatable, CustomStringConvertible {
     /// The peer or this side closed the connection.
     case closed

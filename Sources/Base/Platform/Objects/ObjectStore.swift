@@ -1,8 +1,8 @@
 package import Bytes
 
-/// The half of an ``ObjectStore`` that changes nothing.
+/// The read-only half of an ``ObjectStore``.
 package protocol ObjectSource: Sendable {
-    /// For messages; it has no credentials in it.
+    /// The store's URL for messages, without credentials.
     var url: String { get }
 
     func get(_ key: String, _ part: ObjectPart) async throws(ObjectStoreError) -> ByteSlice
@@ -38,7 +38,7 @@ package enum PutCondition: Sendable {
 package enum ObjectPart: Sendable, Equatable {
     /// An object of more than `limit` bytes is an error.
     case whole(limit: Int)
-    /// Not empty; an object that ends within it is an error.
+    /// A non-empty range; an object that ends before the range does is an error.
     case range(Range<Int>)
 }
 

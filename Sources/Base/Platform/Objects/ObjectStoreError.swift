@@ -5,7 +5,7 @@ package struct ObjectStoreError: Error, Equatable, CustomStringConvertible {
         case notFound
         /// The condition of a write did not hold.
         case alreadyExists
-        /// No response in time, an overloaded store, or bytes that changed on their way.
+        /// A timeout, an overloaded store, or bytes that were corrupted in transit.
         case unavailable
         /// Wrong credentials, a missing permission or bucket: an operator must act.
         case refused

@@ -1,10 +1,11 @@
 import Glibc
 import Synchronization
 
-/// Rare paths of the code that ships, by name, so that a simulation can tell which it reached.
+/// Names a rare path in production code, so that a simulation can report which paths it reached.
 ///
-/// Nothing is counted until ``startCounting()``: until then a mark costs the load of a flag, on a
-/// path that is rarely taken. Each module declares and lists its own in `SimulationHooks.swift`.
+/// Nothing is counted before ``startCounting()``; until then a mark costs one load of a flag, on a
+/// path that is rarely taken. Each module declares and lists its own marks in
+/// `SimulationHooks.swift`.
 package struct CoverageMark: Hashable, Sendable {
     package let rawValue: String
 
@@ -12,14 +13,16 @@ package struct CoverageMark: Hashable, Sendable {
 
     private static let isCounting = Atomic(false)
     private static let counts = Mutex<[CoverageMark: Int]>([:])
-    /// By thread.
+    /// The watcher of each thread.
     private static let watchers = Mutex<[pthread_t: Watch]>([:])
 
-    /// Told of a mark, and of what it was hit for: with an election, its group and term; with a lost
-    /// end or a lost reference, its group.
+    /// Receives a mark and its arguments.
+    ///
+    /// They are the group and term for an election, and the group for a lost end or a lost
+    /// reference.
     package typealias Watch = @Sendable (_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) -> Void
 
-    /// This path is taken.
+    /// Records that this path was taken.
     package func hit(_ a: UInt64 = 0, _ b: UInt64 = 0) {
         guard Self.isCounting.load(ordering: .relaxed) else { return }
         Self.counts.withLock { $0[self, default: 0] += 1 }
@@ -27,15 +30,15 @@ package struct CoverageMark: Hashable, Sendable {
         if let watch = Self.watchers.withLock({ $0[thread] }) { watch(self, a, b) }
     }
 
-    /// From now on this process counts, from zero.
+    /// Resets all counts and starts counting, for the whole process.
     package static func startCounting() {
         counts.withLock { $0 = [:] }
         isCounting.store(true, ordering: .relaxed)
     }
 
-    /// Who is told of every mark that is counted, where the thread that calls this comes by it.
+    /// Sets the closure that receives every mark counted on the calling thread.
     ///
-    /// Beside a simulation there may be others.
+    /// It is per thread because several simulations may run in one process.
     package static func watch(_ watch: Watch?) {
         watchers.withLock { $0[pthread_self()] = watch }
     }

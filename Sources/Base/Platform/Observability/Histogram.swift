@@ -1,11 +1,11 @@
-/// Amounts in buckets whose bounds double, counted without a lock.
+/// A lock-free histogram whose bucket bounds double.
 ///
-/// The bounds are `first`, `2 × first`, … in the unit that is recorded; each bucket holds what is
-/// at most its bound, and the last what is beyond all bounds.
+/// The bounds are `first`, `2 × first`, … in the recorded unit. Each bucket counts the values up to
+/// its bound, and the last bucket counts those above all bounds.
 public final class Histogram: Sendable {
     private let first: UInt64
     private let boundCount: Int
-    /// How many recorded units make one that is printed.
+    /// The number of recorded units per printed unit.
     private let divisor: Double
     /// Buckets, then the sum.
     private let cells: StripedCells
@@ -26,7 +26,8 @@ public final class Histogram: Sendable {
             bucket = min(boundCount, UInt64.bitWidth - ratio.leadingZeroBitCount)
         }
         cells.add(1, to: bucket)
-        // Idle consumers fill it in weeks; whoever scrapes takes that for a restart.
+        // Idle consumers overflow the sum within weeks. It wraps, which a scraper treats as a
+        // restart.
         cells.add(value, to: boundCount + 1)
     }
 
@@ -53,7 +54,7 @@ public struct LatencyHistogram: Sendable {
 
     public func record(_ nanoseconds: Int64) { histogram.record(nanoseconds) }
 
-    /// Per bucket, the times up to its bound; last, all times.
+    /// The cumulative count per bucket, followed by the total count.
     package var counts: [UInt64] {
         let snapshot = histogram.snapshot
         return snapshot.buckets.map(\.count) + [snapshot.total]

@@ -11,7 +11,7 @@ package final class LastingCondition: Sendable {
 
     package init(clock: any Clock) { self.clock = clock }
 
-    /// The condition holds; calls `log` unless that was said for this cause.
+    /// Records that the condition holds, and calls `log` unless this cause was already logged.
     package func holds(because cause: String = "", _ log: () -> Void) {
         let now = clock.monotonicNanoseconds
         let isNew = state.withLock { state in

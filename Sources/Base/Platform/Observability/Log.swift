@@ -1,9 +1,9 @@
 import Glibc
 import Synchronization
 
-/// Structured log lines on standard error, as text or as one JSON object a line.
+/// Writes structured log lines to standard error, as text or as one JSON object per line.
 ///
-/// Never used on the data path. Lines that a peer can cause go through a ``LogLimiter``.
+/// It is never used on the data path. Lines that a peer can cause go through a ``LogLimiter``.
 public struct Logger: Sendable {
     public enum Level: Int, Sendable, CaseIterable, Comparable {
         case trace, debug, info, warning, error
@@ -82,7 +82,7 @@ public struct Logger: Sendable {
         return Self.escapingControls(line) + "\n"
     }
 
-    /// What peers sent may be in a line: it must neither begin another nor steer a terminal.
+    /// Escapes control characters, so that a peer's text cannot forge a line or control a terminal.
     package static func escapingControls(_ line: String) -> String {
         let isControl = { (scalar: Unicode.Scalar) in
             scalar.value < 0x20 || 0x7f..<0xa0 ~= scalar.value
@@ -140,7 +140,7 @@ public enum JSONText {
     }
 }
 
-/// Lets one line through a period, and counts what it held back.
+/// Allows one log line per period, and counts the suppressed lines.
 public final class LogLimiter: Sendable {
     private struct State {
         var nextAllowed = Int64.min
@@ -156,7 +156,8 @@ public final class LogLimiter: Sendable {
         self.clock = clock
     }
 
-    /// Calls `emit` with the number of lines held back since the last, if it is time for one.
+    /// Calls `emit` with the number of lines suppressed since the last one, if the period has
+    /// passed.
     public func limited(_ emit: (_ suppressed: Int) -> Void) {
         let now = clock.monotonicNanoseconds
         let suppressed: Int? = state.withLock { state in

@@ -2,7 +2,7 @@ import Synchronization
 
 /// The lowest level that each logger of this process writes.
 package enum LogLevels {
-    /// The values of ``Logger/Level``, and one above them that silences a logger.
+    /// The values of ``Logger/Level``, and one above them that disables a logger.
     package enum Threshold: Int, Sendable, CaseIterable {
         case trace, debug, info, warning, error, fatal
     }

@@ -1,19 +1,21 @@
 import Glibc
 import Synchronization
 
-/// Standard error, as every log line of the process reaches it.
+/// The process's log output on standard error.
 ///
-/// The caller writes, and may block, until ``startQueue()`` is called. A tool wants that, since it
-/// loses no line; a server does not, since a stalled log collector would stop its event loops.
+/// Until ``startQueue()`` is called, the caller writes and may block. That suits a tool, which then
+/// loses no line. A server needs the queue, since a stalled log collector would otherwise stop its
+/// event loops.
 package enum LogOutput {
     private static let backlogBytes = 1 << 20
-    /// Below a Raft heartbeat interval; it is spent once per stall.
+    /// The wait for one line, which is below a Raft heartbeat interval and is spent once per stall.
     private static let lineTimeout = Int64.milliseconds(20)
     private static let exitTimeout = Int64.seconds(2)
 
     private static let queue = Mutex<LogQueue?>(nil)
 
-    /// From now on a blocked standard error costs lines, not time.
+    /// Starts queueing, after which a blocked standard error drops lines instead of blocking
+    /// callers.
     package static func startQueue() {
         queue.withLock { queue in
             guard queue == nil else { return }
@@ -42,7 +44,7 @@ package enum LogOutput {
         }
     }
 
-    /// Gives the queued lines two seconds to get out; for just before the process exits.
+    /// Waits up to two seconds for the queued lines to be written; call it just before exiting.
     package static func flush() { _ = queue.withLock { $0 }?.flush(nanoseconds: exitTimeout) }
 
     static var droppedLines: UInt64 { queue.withLock { $0?.dropped.current ?? 0 } }

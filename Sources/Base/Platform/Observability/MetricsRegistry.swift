@@ -2,9 +2,10 @@ import Synchronization
 
 /// The metrics of a node by name, printed in Prometheus' text format.
 ///
-/// Asking twice for the same name and labels gives the same metric. What is counted on a hot path
-/// is asked for once and kept; what lies elsewhere is ``sampled(_:_:kind:labels:_:)`` or
-/// ``collected(_:_:kind:labels:_:)`` when it is printed, and costs nothing until then.
+/// Requesting the same name and labels twice returns the same metric. On a hot path, request a
+/// metric once and keep it. A value that is stored elsewhere is registered with
+/// ``sampled(_:_:kind:labels:_:)`` or ``collected(_:_:kind:labels:_:)``, and costs nothing until it
+/// is printed.
 public final class MetricsRegistry: Sendable {
     public enum Kind: String, Sendable { case counter, gauge, histogram }
 
@@ -32,7 +33,7 @@ public final class MetricsRegistry: Sendable {
         let help: String
         /// `nil` for an untyped family.
         let kind: Kind?
-        /// By their labels as they are printed.
+        /// Keyed by their labels in printed form.
         var members: [String: Metric] = [:]
     }
 
@@ -89,7 +90,7 @@ public final class MetricsRegistry: Sendable {
         return histogram
     }
 
-    /// A value kept elsewhere.
+    /// Registers a value that is stored elsewhere, and read each time that it is printed.
     public func sampled(
         _ name: String,
         _ help: String,
@@ -100,7 +101,8 @@ public final class MetricsRegistry: Sendable {
         _ = member(name, help, kind, labels) { .sampled(read) }
     }
 
-    /// A family whose members come and go: `read` names them anew each time they are printed.
+    /// Registers a family with changing members, which `read` returns each time that they are
+    /// printed.
     public func collected(
         _ name: String,
         _ help: String,
@@ -111,7 +113,7 @@ public final class MetricsRegistry: Sendable {
         collected(name, help, kindIfAny: kind, labels: labels, read)
     }
 
-    /// The same for a family that may be untyped.
+    /// Registers a collected family that may be untyped.
     package func collected(
         _ name: String,
         _ help: String,
@@ -123,7 +125,7 @@ public final class MetricsRegistry: Sendable {
         _ = member(name, help, kind, [:]) { .collected(labels: labels, read) }
     }
 
-    /// Takes a member away, for those that belong to something that is gone.
+    /// Removes a member, such as the metric of a deleted resource.
     public func remove(_ name: String, labels: KeyValuePairs<String, String>) {
         let text = Self.text(of: labels)
         families.withLock { families in
@@ -164,7 +166,7 @@ public final class MetricsRegistry: Sendable {
 
     // MARK: Text
 
-    /// Everything, in the order of names and labels.
+    /// Returns all metrics as text, sorted by name and labels.
     public func prometheusText() -> String {
         let all = families.withLock { $0 }.sorted { $0.key < $1.key }
         var out = ""

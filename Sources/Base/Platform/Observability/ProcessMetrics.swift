@@ -1,6 +1,6 @@
 import Glibc
 
-/// What the kernel says of this process, by the names Prometheus' own clients give it.
+/// The kernel's statistics of this process, under the names that Prometheus' own clients use.
 package enum ProcessMetrics {
     /// Registers them; each is read when it is printed.
     package static func register(in registry: MetricsRegistry, version: String) {
@@ -70,7 +70,7 @@ package enum ProcessMetrics {
     private static func openDescriptors() -> Int {
         guard let directory = opendir("/proc/self/fd") else { return 0 }
         defer { closedir(directory) }
-        // Not the two names of directories, and not the one this look itself has open.
+        // Exclude `.`, `..` and the descriptor of this directory listing.
         var count = -3
         while readdir(directory) != nil { count += 1 }
         return max(0, count)

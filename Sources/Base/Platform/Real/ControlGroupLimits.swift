@@ -1,14 +1,15 @@
 import Glibc
 
-/// What the control groups of a process allow it: the lowest limit of its own group and of every
-/// visible group above it, in cgroup v1 and v2.
+/// The cgroup limits of a process, in cgroup v1 and v2.
+///
+/// Each is the lowest limit of the process's own group and of every visible group above it.
 package struct ControlGroupLimits: Sendable, Equatable {
     /// `nil` when there is no limit.
     package private(set) var memoryBytes: Int?
     /// The processor quota, rounded up; `nil` when there is none.
     package private(set) var processors: Int?
 
-    /// Those of this process when they are first asked for.
+    /// The limits of this process, read on first use.
     package static let current = ControlGroupLimits(readFile: { readKernelFile($0) })
 
     /// Version 1 writes "no limit" as a number near 2^63.
@@ -43,14 +44,14 @@ package struct ControlGroupLimits: Sendable, Equatable {
 
     private mutating func readVersion2(_ words: (String) -> [Substring]) {
         limitMemory(words("memory.max").first)
-        // Beyond this one the process is throttled until it gives memory back.
+        // Above `memory.high`, the process is throttled until it frees memory.
         limitMemory(words("memory.high").first)
         limitProcessors(words("cpu.max"))
     }
 
     private mutating func readVersion1Memory(_ words: (String) -> [Substring]) {
         limitMemory(words("memory.limit_in_bytes").first)
-        // This one covers the groups above the mount too.
+        // The hierarchical limit also covers the groups above the mount.
         limitMemory(
             words("memory.stat").drop { $0 != "hierarchical_memory_limit" }.dropFirst().first
         )
@@ -61,7 +62,7 @@ package struct ControlGroupLimits: Sendable, Equatable {
         memoryBytes = min(bytes, memoryBytes ?? .max)
     }
 
-    /// A quota of "max" or -1 is none.
+    /// Applies a CPU quota; "max" or -1 means no limit.
     private mutating func limitProcessors(_ quotaAndPeriod: [Substring]) {
         guard quotaAndPeriod.count == 2, let quota = Int(quotaAndPeriod[0]), quota > 0,
             let period = Int(quotaAndPeriod[1]), period > 0
@@ -88,7 +89,8 @@ private struct Mount {
     /// The group that is seen at `point`.
     private let root: [Substring]
     private let point: String
-    /// Among them the controllers; `nil` in version 2, which has one hierarchy for all.
+    /// The mount options, which include the controllers; `nil` in version 2, which has one
+    /// hierarchy.
     private let options: [Substring]?
 
     /// "37 36 0:33 ROOT POINT rw [tags] - TYPE source OPTIONS".

@@ -1,9 +1,9 @@
 import Synchronization
 
-/// Looks up one name, on a thread of its own: a name server may take half a minute to say nothing.
+/// Resolves one name on its own thread, because a name server may take half a minute to time out.
 ///
-/// Whoever asks while that lasts gets the same answer. There are as many as there are names that
-/// this process connects to.
+/// Concurrent callers share one result. There is one instance per name that this process connects
+/// to.
 final class NameLookup: Sendable {
     typealias LookupResult = Result<[SocketNames.Endpoint], NetworkError>
 
@@ -15,7 +15,7 @@ final class NameLookup: Sendable {
 
     private init(_ address: SocketAddress) { self.address = address }
 
-    /// Where to connect to; an address in digits is not looked up.
+    /// Returns the endpoints of an address; a numeric address needs no lookup.
     static func endpoints(
         of address: SocketAddress
     ) async throws(NetworkError)

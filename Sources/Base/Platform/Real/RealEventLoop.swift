@@ -13,12 +13,14 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
         case closure(@Sendable () -> Void)
     }
 
-    /// Rounds of ready work before the network is looked at again.
+    /// The maximum rounds of ready work before the network is polled again.
     private static let roundsPerTurn = 32
 
     let uv = UnsafeMutablePointer<uv_loop_t>.allocate(capacity: 1)
-    /// libuv's own way to wake a loop, `uv_async_send`, lets the woken thread spin when it preempts
-    /// the one that wakes it; and it writes to the kernel even when the loop is awake.
+    /// An eventfd that wakes the loop, used instead of libuv's `uv_async_send`.
+    ///
+    /// That call lets the woken thread spin if it preempts its waker, and makes a system call even
+    /// when the loop is not sleeping.
     private let wakeDescriptor = clinux_eventfd()
     private let wake = UnsafeMutablePointer<uv_poll_t>.allocate(capacity: 1)
     private let isAsleep = Atomic(false)
@@ -145,7 +147,7 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
             if !idle {
                 uv_run(uv, UV_RUN_NOWAIT)
             } else if waits.looksAgain(at: clock.monotonicNanoseconds) {
-                // Whoever is to answer may need this core for it.
+                // The thread that will respond may need this core.
                 sched_yield()
                 uv_run(uv, UV_RUN_NOWAIT)
             } else {
@@ -156,8 +158,8 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
         }
     }
 
-    /// Waits for the network, an alarm or work; whoever brings work sees `isAsleep`, or this sees
-    /// the work.
+    /// Waits for the network, a timer or work; either a submitter sees `isAsleep`, or this sees its
+    /// work.
     private func sleep() {
         isAsleep.store(true, ordering: .sequentiallyConsistent)
         let hasWork = inboxFilled.load(ordering: .sequentiallyConsistent)
@@ -165,7 +167,7 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
         isAsleep.store(false, ordering: .relaxed)
     }
 
-    /// Runs what is ready until nothing is, or the turn has been long; true when nothing is left.
+    /// Runs ready work until none is left or the turn's limit is reached; true if none is left.
     private func runReady() -> Bool {
         let serial = asUnownedSerialExecutor()
         let task = asUnownedTaskExecutor()

@@ -44,7 +44,7 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
     }
 
     override func exists(_ path: String) -> Bool {
-        // After any other error it may be there: whoever opens it is told.
+        // After any other error the file may exist, and opening it reports that error.
         access(path, F_OK) == 0 || errno != ENOENT && errno != ENOTDIR
     }
 
@@ -89,8 +89,9 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
         do {
             try syncDirectory(Self.parent(of: path))
         } catch {
-            // Not ours to read, or of a file system without syncs. With all of its own file system the
-            // name is durable as well; where the parent is of another, nobody here has made it.
+            // The parent is unreadable, or its file system cannot sync directories. Syncing the
+            // directory's whole file system makes the name durable too. If the parent is on another
+            // file system, the directory is a mount point that this process did not create.
             guard [.other(errno: EACCES), .other(errno: EINVAL)].contains(error.reason) else {
                 throw error
             }
@@ -149,7 +150,7 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
     }
 }
 
-/// An open descriptor, closed when nobody holds the file any more.
+/// An open descriptor, which is closed when the file's last reference is released.
 final class RealFile: File, @unchecked Sendable {
     // Unchecked: positional system calls on an immutable descriptor.
     private let handle: Int32
@@ -245,7 +246,7 @@ final class RealFile: File, @unchecked Sendable {
         let before = try size()
         guard clinux_fallocate_keep_nothing(handle, offset, length) == 0 else {
             let error = failure("allocate")
-            // Some file systems keep what they had found until the disk was full.
+            // Some file systems keep the blocks that they allocated before the disk became full.
             if error.reason == .noSpace { _ = ftruncate(handle, before) }
             throw error
         }

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// A TCP socket on a ``RealEventLoop`` that others connect to.
+/// A listening TCP socket on a ``RealEventLoop``.
 final class RealListener: Listener, @unchecked Sendable {
     // Unchecked: confined to `loop`.
     private static let backlog: Int32 = 1024
@@ -29,8 +29,9 @@ final class RealListener: Listener, @unchecked Sendable {
         }
     }
 
-    /// A socket on the first of a name's addresses that this machine has, those of IPv4 before others:
-    /// clients that name this machine by number try them.
+    /// Binds a socket to the first of a name's addresses that this machine has.
+    ///
+    /// IPv4 addresses come first, because clients that use a numeric address usually try those.
     private static func bind(to address: SocketAddress) throws(NetworkError) -> Int32 {
         let found: [SocketNames.Endpoint]
         do {
@@ -115,7 +116,8 @@ enum SocketNames {
 
         var family: sa_family_t { storage.ss_family }
 
-        /// 127.0.0.0/8; a name that is ::1 alone is meant to be.
+        /// Whether the address is in 127.0.0.0/8; a name that resolves only to ::1 is meant to be
+        /// local.
         var isLoopback: Bool {
             family == sa_family_t(AF_INET)
                 && withUnsafePointer(to: storage) {
@@ -132,13 +134,13 @@ enum SocketNames {
         }
     }
 
-    /// An address in digits; `nil` for a name.
+    /// Parses a numeric address, and returns `nil` for a host name.
     static func numeric(_ address: SocketAddress) -> [Endpoint]? {
         try? resolve(address, AI_NUMERICHOST)
     }
 
-    /// Every address of a name, the system's favourite first, at least one; blocks for as long as the
-    /// system takes to look it up.
+    /// Returns at least one address of a name, in the system's order of preference; blocks
+    /// meanwhile.
     static func resolve(
         _ address: SocketAddress,
         _ flags: Int32 = 0
@@ -245,7 +247,7 @@ enum SocketNames {
 }
 
 extension SocketAddress {
-    /// Whether it says that only this machine is to connect.
+    /// Whether the host is explicitly a loopback name or address.
     fileprivate var isLoopback: Bool {
         host == "localhost" || host == "::1" || host.hasPrefix("127.")
     }

@@ -7,12 +7,12 @@ public final class RealPlatform: HostPlatform {
     public let files: FileSystem = RealFileSystem()
     public let loops: [EventLoop]
 
-    /// Starts `loopCount` event loop threads, which live as long as the process.
+    /// Starts `loopCount` event loop threads, which run until the process exits.
     public init(loopCount: Int) {
         precondition(loopCount > 0, "\(loopCount) event loops")
-        // A peer that went away is an error of the write, never a signal.
+        // A write to a closed connection must return an error, not raise a signal.
         signal(SIGPIPE, SIG_IGN)
-        // So is a file that grows beyond what the process may write.
+        // So must a write beyond the process's file size limit.
         signal(SIGXFSZ, SIG_IGN)
         let clock = clock
         let hasSpareCore = loopCount < RealPlatform.processorCount
@@ -34,9 +34,9 @@ public final class RealPlatform: HostPlatform {
         loop.execute { [SIGTERM, SIGINT].forEach { loop.watchSignal($0, body) } }
     }
 
-    /// Lets the process open as many files as the system allows it at most; tells how many that is.
+    /// Raises the limit on open files to the hard limit, and returns the resulting limit.
     ///
-    /// The usual limit of 1,024 is there for programs that use `select`.
+    /// The usual limit of 1,024 exists only for programs that use `select`.
     package static func raiseFileLimit() -> Int {
         var limit = rlimit()
         getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -50,7 +50,7 @@ public final class RealPlatform: HostPlatform {
         return Int(clamping: limit.rlim_cur)
     }
 
-    /// Processors that this process may use: of a container its share, rounded up.
+    /// The number of processors that this process may use; in a container, its quota rounded up.
     public static var processorCount: Int {
         min(max(1, Int(clinux_usable_processors())), ControlGroupLimits.current.processors ?? .max)
     }

@@ -3,7 +3,7 @@ import CLibUV
 import CLinux
 import Glibc
 
-/// Readiness of one descriptor, told by its loop.
+/// Watches one descriptor for readiness on its loop.
 final class DescriptorWatch {
     private let handle = UnsafeMutablePointer<uv_poll_t>.allocate(capacity: 1)
     private var events: Int32 = 0
@@ -19,12 +19,12 @@ final class DescriptorWatch {
         handle.pointee.data = Unmanaged.passUnretained(self).toOpaque()
     }
 
-    /// Asks to be told when the descriptor is ready for one direction more; level-triggered.
+    /// Adds directions to watch; readiness is level-triggered.
     func add(readable: Bool = false, writable: Bool = false) {
         watch(events | Self.mask(readable, writable))
     }
 
-    /// Gives up the directions that are not to be kept.
+    /// Stops watching the directions that are passed as false.
     func keep(readable: Bool, writable: Bool) { watch(events & Self.mask(readable, writable)) }
 
     private static func mask(_ readable: Bool, _ writable: Bool) -> Int32 {
@@ -42,8 +42,8 @@ final class DescriptorWatch {
         uv_poll_start(handle, wanted) { handle, status, ready in
             guard let data = handle?.pointee.data else { return }
             let watch = Unmanaged<DescriptorWatch>.fromOpaque(data).takeUnretainedValue()
-            // An error makes both directions ready: the next call reports it. libuv has stopped
-            // the handle, so whoever waits again has to start it again.
+            // An error makes both directions ready, and the next call reports it. libuv has stopped
+            // the handle, so the next waiter must start it again.
             if status < 0 { watch.events = 0 }
             watch.onReady?(
                 status < 0 || ready & Int32(UV_READABLE.rawValue) != 0,
@@ -88,7 +88,8 @@ final class RealSocket: Socket, @unchecked Sendable {
             &on,
             socklen_t(MemoryLayout<Int32>.size)
         )
-        // Or a peer whose machine is gone would keep its place for ever.
+        // Without keep-alives, the connection of a peer whose machine is gone would stay open
+        // forever.
         setsockopt(
             descriptor,
             SOL_SOCKET,
@@ -102,10 +103,10 @@ final class RealSocket: Socket, @unchecked Sendable {
         }
     }
 
-    /// Sends without BBR's timers, which take a tenth of the time of a small answer.
+    /// Disables BBR's pacing timers, which take a tenth of the time of a small response.
     ///
-    /// Nothing congests the loopback device. Reno is in every kernel; where it is not allowed,
-    /// nothing changes.
+    /// The loopback device has no congestion. Every kernel has Reno; if it is not allowed, nothing
+    /// changes.
     private static func dropPacing(of descriptor: Int32) {
         let name = StaticString("reno")
         setsockopt(
@@ -119,7 +120,8 @@ final class RealSocket: Socket, @unchecked Sendable {
 
     deinit {
         if !isClosed {
-            // The last owner let go without closing: on whatever thread that was, the loop cleans up.
+            // The socket was released without being closed, possibly on another thread, so the loop
+            // cleans up.
             let watch = LoopBound(watch, to: loop)
             let descriptor = descriptor
             loop.execute {
@@ -131,8 +133,10 @@ final class RealSocket: Socket, @unchecked Sendable {
 
     override var peer: String { SocketNames.peer(of: descriptor) }
 
-    /// A direction stays watched when its waiter is woken, for it will soon wait again; it is given
-    /// up when the kernel tells of it a second time and nobody has come.
+    /// Wakes the waiters of the directions that are ready.
+    ///
+    /// A direction stays watched, because its waiter will soon wait again. It is dropped if the
+    /// kernel reports it a second time and there is no waiter.
     private func becameReady(readable: Bool, writable: Bool) {
         var keepsReadable = true
         var keepsWritable = true
@@ -161,7 +165,7 @@ final class RealSocket: Socket, @unchecked Sendable {
     }
 
     override func peek() async throws(NetworkError) -> UInt8? {
-        // Outlives the wait, as memory of this frame would not have to.
+        // Allocate on the heap, because stack memory need not survive the suspension.
         let byte = UnsafeMutableRawBufferPointer.allocate(byteCount: 1, alignment: 1)
         defer { byte.deallocate() }
         let count = try await receive(into: byte, flags: Int32(MSG_PEEK))
@@ -241,7 +245,7 @@ final class RealSocket: Socket, @unchecked Sendable {
         return max(n, 0)
     }
 
-    /// 1 KiB of them, the most that Swift allocates on the stack.
+    /// The maximum number of `iovec`s: 1 KiB, the most that Swift allocates on the stack.
     private static let maxVectors = 64
 
     private func send(_ step: RopeCursor.Step) -> Int {
@@ -329,10 +333,11 @@ final class RealSocket: Socket, @unchecked Sendable {
         throw failure
     }
 
-    /// How long an address may be silent while its name has others: a firewall may drop what is
-    /// sent to one of them.
+    /// The connect timeout for one address if the name has others, since a firewall may drop
+    /// packets to it.
     private static let timeout = Int64.milliseconds(500)
-    /// How often a connection is asked for: after seven seconds without a word it is given up.
+    /// The number of SYN retries, with which an attempt without any response fails after seven
+    /// seconds.
     private static let retries: Int32 = 2
 
     private static func connect(
@@ -385,7 +390,7 @@ final class RealSocket: Socket, @unchecked Sendable {
     }
 }
 
-/// Where a partly written rope goes on.
+/// The position in a partly written rope.
 private struct RopeCursor {
     enum Step {
         case slice(ByteSlice)

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// A thread that sleeps until it is given something.
+/// A thread that sleeps until it has a job.
 final class RealWorker: Worker, @unchecked Sendable {
     // Unchecked: `queue`, `delayed` and `stopping` are guarded by `mutex`.
     /// An array of bare closures would allocate a wrapper for each.
@@ -72,7 +72,7 @@ final class RealWorker: Worker, @unchecked Sendable {
         pthread_join(thread, nil)
     }
 
-    /// Wakes the thread once, and only after the lock is free: it would wait for it at once.
+    /// Unlocks and then wakes the thread once, so that it does not immediately block on the lock.
     private func unlockAndWake() {
         let wakes = waiting
         waiting = false

@@ -1,10 +1,12 @@
-/// Whether a loop with nothing to do looks for work again at once instead of going to sleep.
+/// Decides whether an idle loop busy-polls instead of sleeping.
 ///
-/// A loop whose last wait was short expects the next to be short too, the answer to what it has
-/// just sent, and looks on for as long as such a wait may last. One that waited longer sleeps.
+/// If the loop's last wait was short, the next is probably short too, because it is for the
+/// response to what the loop just sent. The loop then polls for as long as a short wait may last.
+/// After a longer wait it sleeps.
 struct ShortWaits {
-    /// The longest wait that counts as short, and that a loop stays awake for: about what a client
-    /// or a follower on a fast network and disk takes to answer.
+    /// The longest wait that counts as short, and so the longest that a loop polls.
+    ///
+    /// It is about the response time of a client or follower on a fast network and disk.
     static let nanoseconds: Int64 = 60_000
 
     private let hasSpareCore: Bool
@@ -12,10 +14,10 @@ struct ShortWaits {
     private var since: Int64?
     private var last = Int64.max
 
-    /// Without a spare core a loop never stays awake: it would delay the thread that it waits for.
+    /// Without a spare core a loop never polls, since it would delay the thread that it waits for.
     init(hasSpareCore: Bool = true) { self.hasSpareCore = hasSpareCore }
 
-    /// The loop has nothing to do at `now`: whether it should look again.
+    /// Returns whether the loop, which is idle at `now`, should poll again.
     mutating func looksAgain(at now: Int64) -> Bool {
         let began = since ?? now
         since = began
