@@ -6,21 +6,21 @@ import Security
 package protocol CredentialSource: Sendable {
     /// `user` has the form of a decoded protocol string; see `String(wireBytes:)`.
     func credential(of user: String, _ mechanism: ScramMechanism) -> ScramCredential?
-    /// Some stored credential, the same on every node, whose shape decoys imitate.
+    /// Returns a stored credential, the same on every node, whose shape the decoys imitate.
     func sampleCredential(_ mechanism: ScramMechanism) -> ScramCredential?
-    /// Bytes that strangers do not know, the same on every node and after a restart.
+    /// A secret key for decoys, which is the same on every node and after a restart.
     var decoyKey: [UInt8] { get }
 }
 
-/// What a login is checked against: a user's credential, or a decoy that no password matches.
+/// The credential that a login is checked against: the user's, or a decoy that no password matches.
 ///
-/// With a decoy an unknown user gets the same messages after the same work as a known one.
+/// With a decoy, an unknown user gets the same messages after the same work as a known one.
 struct CredentialLookup: Sendable {
     let credential: ScramCredential
     let isDecoy: Bool
 
     init(user: String, _ mechanism: ScramMechanism, in source: any CredentialSource) {
-        // Made for known users too, so that the time does not differ.
+        // Create the decoy for known users too, so that the timing is the same.
         let decoy = Self.decoy(for: user, mechanism, in: source)
         let stored = source.credential(of: user, mechanism)
         credential = stored ?? decoy
@@ -42,7 +42,7 @@ struct CredentialLookup: Sendable {
         let seed = [UInt8(mechanism.rawValue)] + user.wireBytes
         var salt = SecureRandom(key: HashFunction.sha256.hmac(seed, key: source.decoyKey))
             .bytes(sample?.salt.count ?? Scram.saltBytes)
-        // Kafka's Java tools make salts of such digits.
+        // Kafka's Java tools create salts of base-36 digits.
         if sample?.salt.allSatisfy(base36.contains) == true {
             salt = salt.map { base36[Int($0) % base36.count] }
         }

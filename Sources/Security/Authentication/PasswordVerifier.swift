@@ -15,9 +15,9 @@ package final class PasswordVerifier: Sendable {
         case busy
     }
 
-    /// Checks that may wait or run; each takes some milliseconds.
+    /// The maximum number of waiting or running checks; each takes a few milliseconds.
     package static let maxPending = 512
-    /// Of those, for one address, so that it cannot keep others from logging in.
+    /// The maximum per client address, so that one address cannot keep others from logging in.
     package static let maxPendingPerHost = 64
 
     private struct Pending {

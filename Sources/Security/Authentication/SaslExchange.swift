@@ -6,7 +6,7 @@ package protocol SaslExchange {
 
 package enum SaslStep: Equatable, Sendable {
     case challenge([UInt8])
-    /// With the server's last message, and when the credential expires in wall milliseconds.
+    /// Success, with the server's last message and the credential's expiry in wall milliseconds.
     case authenticated(user: String, message: [UInt8], expiresAt: Int64?)
     case failed(SaslFailure)
     /// The credentials cannot be checked now. Clients take an authentication error as final, so the
@@ -44,7 +44,7 @@ package struct SaslFailure: Equatable, Sendable {
         )
     }
 
-    /// Nobody may act as another user.
+    /// The failure for a client that asks to act as another user, which is never allowed.
     static func otherAuthorizationID(user: String) -> SaslFailure {
         SaslFailure(
             user: user,

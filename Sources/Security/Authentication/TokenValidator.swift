@@ -6,7 +6,7 @@ package protocol TokenValidator: Sendable {
 
 /// A reason goes to the log and never to the client; it must not quote the token.
 package enum TokenVerdict: Equatable, Sendable {
-    /// The subject as the token spells it, and the end of its sessions in wall milliseconds.
+    /// The subject as the token spells it, and the expiry of its sessions in wall milliseconds.
     case valid(subject: String, expiresAt: Int64)
     case invalid(reason: String)
     /// Nothing is known about the token, for example before any key could be fetched.

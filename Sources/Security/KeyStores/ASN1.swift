@@ -8,7 +8,7 @@ struct ASN1 {
     private let tag: UInt8
     private let depth: Int
     private let content: ByteSlice
-    /// With its tag and length.
+    /// The value's encoding, including its tag and length.
     let encoded: ByteSlice
 
     /// The value at the start of `bytes`.
@@ -61,7 +61,7 @@ struct ASN1 {
         return value
     }
 
-    /// Of an octet string, which may come in pieces.
+    /// Returns the bytes of an octet string, which may be split into pieces.
     func octets() throws(StoreError) -> [UInt8] {
         guard isConstructed else { return content.array }
         var bytes: [UInt8] = []

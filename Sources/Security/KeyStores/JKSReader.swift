@@ -3,7 +3,7 @@ import COpenSSL
 import Cryptography
 import Security
 
-/// Reads Java's own format.
+/// Reads Java's JKS format.
 ///
 ///     magic | version | count | entry… | SHA-1 of the password, a fixed text and all before
 ///     entry: 1 | alias | time | key | count | certificate…, or 2 | alias | time | certificate

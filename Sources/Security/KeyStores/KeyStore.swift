@@ -1,7 +1,7 @@
 import Bytes
 import Security
 
-/// Opens a store in PKCS12, JKS or PEM, whichever its bytes are, and gives its contents as PEM.
+/// Opens a store in PKCS12, JKS or PEM format, detected from its bytes, and returns it as PEM.
 package struct KeyStore {
     package enum Use {
         /// All certificates, and the first key that a password decrypts.
@@ -10,7 +10,7 @@ package struct KeyStore {
         case trust
     }
 
-    /// In DER.
+    /// The entries of a store, in DER.
     struct Entries {
         var certificates: [[UInt8]] = []
         var trusted: [[UInt8]] = []
@@ -20,7 +20,7 @@ package struct KeyStore {
 
     package static let maxBytes = 1 << 20
     static let maxEntries = 4_096
-    /// For all parts of a store together, which takes some seconds.
+    /// The limit on hash iterations for all parts of a store together, which take a few seconds.
     static let maxIterations = 5_000_000
     static let maxPasswordBytes = 1_024
 
@@ -28,7 +28,7 @@ package struct KeyStore {
     private static let jceksMagic: [UInt8] = [0xce, 0xce, 0xce, 0xce]
 
     private let use: Use
-    /// Without one the store's integrity is not checked, as in Java.
+    /// The store's password; without one, its integrity is not checked, as in Java.
     let password: String?
     let keyPasswords: [String]
     var iterations = KeyStore.maxIterations
@@ -93,7 +93,7 @@ package struct KeyStore {
         return certificates + [PEMBlock("PRIVATE KEY", der: plain)]
     }
 
-    /// For a key that none of the passwords decrypts.
+    /// The error for a key that none of the passwords decrypts.
     package var lockedKey: StoreError {
         StoreError(
             password == nil

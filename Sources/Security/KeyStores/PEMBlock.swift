@@ -1,7 +1,7 @@
 import Bytes
 import Security
 
-/// What stands between a BEGIN and an END line (RFC 7468).
+/// The content between a BEGIN and an END line (RFC 7468).
 package struct PEMBlock {
     private static let dash = UInt8(ascii: "-")
 
@@ -77,7 +77,7 @@ package struct PEMBlock {
             && Self.find("-----", in: body[...]) == nil
     }
 
-    /// As OpenSSL reads it.
+    /// The block in the form that OpenSSL reads.
     package var text: [UInt8] {
         var text = Array("-----BEGIN \(label)-----".utf8)
         if hasHeaders {

@@ -9,7 +9,8 @@ struct PasswordCipher {
     private static let scrypt = "1.3.6.1.4.1.11591.4.11"
 
     // Unsafe: never changed, and OpenSSL locks it.
-    /// Older keytools encrypt with RC2; a context of its own keeps such ciphers away from TLS.
+    /// A separate OpenSSL context, which keeps the legacy ciphers of older keytools (RC2) away from
+    /// TLS.
     nonisolated(unsafe) private static let library: OpaquePointer? = {
         let library = OSSL_LIB_CTX_new()
         for name in ["default", "legacy"] { _ = OSSL_PROVIDER_load(library, name) }

@@ -10,7 +10,7 @@ package struct StoreOverridesFile: Sendable {
     package static let maxBytes = 8 << 20
     private static let saltBytes = 16
 
-    /// By listener: the first encrypts, and any decrypts.
+    /// The secrets per listener: the first one encrypts, and any of them decrypts.
     private let secrets: [String: [KeyPassword]]
     var iterations: Int32 = 100_000
 

@@ -1,14 +1,14 @@
 import Platform
 
-/// What the claims of a token must say (RFC 7519).
+/// The requirements for a token's claims (RFC 7519).
 package struct ClaimRules: Sendable {
-    /// That of a user's name in ACLs and quotas.
+    /// The limit on a user's name in ACLs and quotas.
     static let maxSubjectBytes = 1_024
     /// The year 9999, which keeps all sums of milliseconds in range.
     private static let maxSeconds = 253_402_300_799.0
 
     let issuer: String
-    /// A token needs one of them.
+    /// The accepted audiences, of which a token must name one.
     let audiences: [String]
     let audienceClaim: String
     let subjectClaim: String
@@ -28,7 +28,7 @@ package struct ClaimRules: Sendable {
         self.skewMilliseconds = skewMilliseconds
     }
 
-    /// The subject, and the end of its session, which is after `now`; both in wall milliseconds.
+    /// Returns the subject and the end of its session, which is after `now`, in wall milliseconds.
     func check(_ claims: JSONValue, now: Int64) throws(TokenError) -> (subject: String, end: Int64)
     {
         guard claims["iss"]?.equals(issuer) == true else { throw .issuer }

@@ -3,7 +3,7 @@ import Platform
 /// Keeps a provider's keys current, with one fetch at a time however many clients wait.
 ///
 /// A failed fetch keeps the old keys. A successful one replaces them all, so a key that the
-/// provider has withdrawn stops counting.
+/// provider has withdrawn is no longer accepted.
 actor KeyCache: LoopActor {
     /// The keys, if there ever were any, and whether the last fetch failed.
     struct State: Sendable {
@@ -11,7 +11,7 @@ actor KeyCache: LoopActor {
         var hasFailed = false
     }
 
-    /// Between fetches for unknown keys, which anybody who reaches a listener can cause.
+    /// The minimum interval between fetches for unknown keys, which any client can trigger.
     static let demandInterval = Int64.seconds(10)
     static let retryIntervals = Int64.seconds(1)...Int64.seconds(60)
     static let maxWaiters = 256
@@ -35,7 +35,7 @@ actor KeyCache: LoopActor {
         self.worker = worker
     }
 
-    /// The state after a fetch, if one runs or may start; otherwise at once.
+    /// Returns the state after a fetch if one is running or may start, and otherwise at once.
     func refreshed() async -> State {
         let now = loop.clock.monotonicNanoseconds
         if waiters == nil, now >= nextDemand {

@@ -1,7 +1,7 @@
 import JSONParsing
 import Platform
 
-/// Why a provider's keys cannot be had.
+/// The reason why a provider's keys cannot be loaded.
 package struct KeySetError: Error, CustomStringConvertible {
     package let description: String
 

@@ -2,7 +2,7 @@ import Bytes
 import HTTP
 import Platform
 
-/// Where a provider's JWK Set is read; a read blocks no loop, and ends within some seconds.
+/// The source of a provider's JWK Set; a read blocks no loop, and ends within a few seconds.
 package protocol KeySetSource: Sendable, CustomStringConvertible {
     func read() async throws(KeySetError) -> [UInt8]
 }
@@ -33,7 +33,7 @@ package struct KeySetEndpoint: KeySetSource {
 
     private let url: HTTPURL
     private let http: any HTTPClient
-    /// Read before each request, since Kubernetes rotates it.
+    /// The bearer token for the request, which is read each time because Kubernetes rotates it.
     private let token: KeySetFile?
 
     /// Loads libcurl, and sends nothing yet.

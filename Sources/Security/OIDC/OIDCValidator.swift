@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Parsing and signatures run on a worker, never on a loop.
 package final class OIDCValidator: TokenValidator {
-    /// Tokens that may wait for the worker.
+    /// The maximum number of tokens that wait for the worker.
     static let maxQueued = 1_024
 
     private let rules: ClaimRules

@@ -19,7 +19,7 @@ final class VerificationKey: @unchecked Sendable {
 
     let id: String?
     private let type: KeyType
-    /// The only algorithm that it is for, if the provider says so.
+    /// The only algorithm that the key may be used with, if the provider names one.
     private let algorithm: SignatureAlgorithm?
     private let signatureBytes: Int
     private let key: Key
@@ -50,7 +50,8 @@ final class VerificationKey: @unchecked Sendable {
     }
 
     func hasSigned(_ token: SignedToken) -> Bool {
-        // cjose takes the algorithm from the token, and a curve's signature of any length.
+        // Check these here: cjose trusts the token's algorithm, and accepts an EC signature of any
+        // length.
         guard isFor(token.algorithm), token.signature.count == signatureBytes else { return false }
         switch key {
         case .edwards(let key):
@@ -120,7 +121,7 @@ final class VerificationKey: @unchecked Sendable {
                     }
                 (spec.x, spec.xlen) = (x.baseAddress, x.count)
                 (spec.y, spec.ylen) = (y.baseAddress, y.count)
-                // It refuses a point that is not on the curve.
+                // cjose refuses a point that is not on the curve.
                 return cjose_jwk_create_EC_spec(&spec, nil)
             }
         }

@@ -80,7 +80,7 @@ package struct PrincipalMapper: Sendable {
         }
     }
 
-    /// Takes all up to and including the next slash that no backslash escapes.
+    /// Consumes the text up to and including the next unescaped slash.
     private static func takePart(
         from rest: inout ArraySlice<UInt8>
     ) throws(InvalidMappingRule) -> ArraySlice<UInt8> {
@@ -102,7 +102,7 @@ package struct PrincipalMapper: Sendable {
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (9...13).contains(byte) }
 }
 
-/// Why a text is no list of mapping rules.
+/// The reason why a text is not a valid list of mapping rules.
 package struct InvalidMappingRule: Error, Equatable, CustomStringConvertible {
     static let syntax = Self(
         "expected DEFAULT, or RULE:pattern/replacement/ with an optional L or U after it"

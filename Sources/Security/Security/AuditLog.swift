@@ -4,12 +4,13 @@ import Synchronization
 /// Records logins, refusals and administrative changes; it may be called on any thread.
 ///
 /// Changes are always written. The other events are limited per kind, principal and address, so a
-/// client can neither flood the log nor use up another's lines. What a window suppressed is
-/// reported when it ends.
+/// client can neither flood the log nor use up another client's lines. The number of events that a
+/// window suppressed is logged when it ends.
 package final class AuditLog: Sendable {
     package static let windowNanoseconds = Int64.seconds(10)
     package static let linesPerWindow = 20
-    /// Per kind and window; the events of further clients are only counted, as those of `User:*`.
+    /// The maximum clients per kind and window; the events of further clients are counted as
+    /// `User:*`.
     package static let maxClients = 2_048
 
     private struct Source: Hashable {
@@ -70,14 +71,14 @@ package final class AuditLog: Sendable {
         writeLimited(.login, client, .login(mechanism: mechanism))
     }
 
-    /// A client could not authenticate.
+    /// Records a failed authentication.
     ///
     /// - Parameters:
-    ///   - client: With the principal it had before the attempt: a name it merely claims must not
-    ///     give it more lines.
-    ///   - user: The name it claimed, if it got that far.
-    ///   - mechanism: A SASL mechanism, or how else it tried.
-    ///   - reason: Never with a password, a proof or a token.
+    ///   - client: The client with its principal from before the attempt, so that claiming other
+    ///     names cannot gain it more lines.
+    ///   - user: The name that the client claimed, if it got that far.
+    ///   - mechanism: The SASL mechanism, or the other method that the client used.
+    ///   - reason: The reason, which must never contain a password, a proof or a token.
     package func loginFailed(
         _ client: ClientIdentity,
         user: String?,

@@ -23,7 +23,7 @@ extension BearerToken: TokenSource {
     package func discardToken() {}
 }
 
-/// Why there is no token; never a secret.
+/// The reason why no token is available; it never contains a secret.
 package struct TokenError: Error, Equatable, CustomStringConvertible {
     package let description: String
 

@@ -14,7 +14,8 @@ package enum CipherSuite: String, CaseIterable, Sendable {
         rawValue.hasPrefix("TLS_ECDHE") ? .tls12 : .tls13
     }
 
-    /// Those that `ssl.cipher.suites` and `ssl.enabled.protocols` leave; `nil` allows all.
+    /// Returns the suites that `ssl.cipher.suites` and `ssl.enabled.protocols` allow; `nil` allows
+    /// all.
     package static func allowed(names: [String]?, versions: [String]?) -> [CipherSuite] {
         func has(_ list: [String]?, _ name: String) -> Bool {
             list?.contains { $0.lowercased() == name.lowercased() } ?? true

@@ -1,7 +1,7 @@
 import Glibc
 import Platform
 
-/// Who sent a request, and from where: what it is authorized, throttled and audited by.
+/// The sender of a request, by which the request is authorized, throttled and audited.
 package struct ClientIdentity: Equatable, Sendable {
     package var principal: Principal
     /// The peer's IP address, without port or brackets.

@@ -24,12 +24,12 @@ package struct StoreError: Error, Equatable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// Where certificates or a key are.
+/// The location of certificates or a key.
 package enum StoreSource: Equatable, Sendable {
     case file(String)
     case inline(KeyPassword, StoreKey)
 
-    /// For messages.
+    /// The path or setting name, for messages.
     package var name: String {
         switch self {
         case .file(let path): path
@@ -38,10 +38,10 @@ package enum StoreSource: Equatable, Sendable {
     }
 }
 
-/// The own certificate and key, and the trusted authorities, as they are configured.
+/// The configuration of a node's or client's certificate, key and trusted authorities.
 package struct KeyStoreOptions: Equatable, Sendable {
     package var certificateFile: String?
-    /// `nil` if the key is with the certificate.
+    /// `nil` if the key is in the certificate's file.
     package var keyFile: String?
     package var authorityFile: String?
     package var inlineChain: KeyPassword?
@@ -50,7 +50,8 @@ package struct KeyStoreOptions: Equatable, Sendable {
     package var keyPassword: KeyPassword?
     package var keyStorePassword: KeyPassword?
     package var trustStorePassword: KeyPassword?
-    /// Only checked: a store's bytes give its format, since keytool writes PKCS12 into `.jks` files.
+    /// Only validated; the format is detected from the bytes, since keytool writes PKCS12 into
+    /// `.jks` files.
     package var keyStoreType: String?
     package var trustStoreType: String?
 
@@ -70,7 +71,8 @@ package struct KeyStoreOptions: Equatable, Sendable {
         if let text { .inline(text, key) } else { path.map(StoreSource.file) }
     }
 
-    /// With `values` on top; a store among them replaces one that is given in another way.
+    /// Returns the options with `values` applied; a store in `values` replaces one given in another
+    /// form.
     package func overridden(by values: [StoreKey: String]) -> KeyStoreOptions {
         var new = self
         if values[.keyStoreLocation] ?? certificateFile != certificateFile {
@@ -97,7 +99,7 @@ package struct KeyStoreOptions: Equatable, Sendable {
         return new
     }
 
-    /// What is wrong whatever the stores hold.
+    /// The configuration errors that do not depend on the stores' contents.
     package var errors: [String] {
         var found: [String] = []
         let twice = [

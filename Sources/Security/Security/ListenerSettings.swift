@@ -1,15 +1,16 @@
 import Platform
 
-/// One named address on which a node accepts Kafka clients, and what it asks of them there.
+/// One named address on which a node accepts Kafka clients, and its security requirements.
 package struct ListenerSettings: Sendable {
     /// In upper case, as Kafka compares the names.
     package var name: String
     package var securityProtocol: SecurityProtocol
     /// The address to bind; port 0 takes any free one.
     package var address: SocketAddress
-    /// The address for clients, if it is another; port 0 stands for the port of ``address``.
+    /// The address advertised to clients, if it differs; port 0 stands for the port of ``address``.
     package var advertised: SocketAddress?
-    /// Both are required if the protocol uses TLS; the program makes the second from the first.
+    /// The TLS settings, from which the program creates `tlsAcceptor`; a TLS protocol requires
+    /// both.
     package var tls: ListenerTLSSettings?
     package var tlsAcceptor: (any TLSAcceptor)?
     /// Applies if the protocol uses SASL.
@@ -28,7 +29,7 @@ package struct ListenerSettings: Sendable {
         self.advertised = advertised
     }
 
-    /// Whether it serves a client that does not say who it is.
+    /// Whether the listener serves clients that do not authenticate.
     package var admitsAnonymousClients: Bool {
         !securityProtocol.usesSASL && tls?.clientAuthentication != .required
     }
@@ -42,7 +43,7 @@ package struct ListenerSettings: Sendable {
         securityProtocol.usesSASL && sasl.mechanisms.contains(.oauthBearer)
     }
 
-    /// Where the clients of this listener are told to connect.
+    /// The address that is advertised to the clients of this listener.
     package var advertisedAddress: SocketAddress {
         guard let advertised else { return address }
         return advertised.port == 0

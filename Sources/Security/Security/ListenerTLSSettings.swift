@@ -1,4 +1,4 @@
-/// What a listener's TLS is made from.
+/// The TLS settings of a listener.
 package struct ListenerTLSSettings: Equatable, Sendable {
     /// Whether clients present certificates; the raw values are those of `ssl.client.auth`.
     package enum ClientAuthentication: String, CaseIterable, Sendable {
@@ -13,7 +13,7 @@ package struct ListenerTLSSettings: Equatable, Sendable {
 
     package var stores: KeyStoreOptions
     package var clientAuthentication = ClientAuthentication.none
-    /// At least one; they also decide the versions.
+    /// The enabled cipher suites, at least one, which also determine the TLS versions.
     package var cipherSuites = CipherSuite.allCases
     /// In the syntax of `ssl.principal.mapping.rules`.
     package var principalMappingRules = "DEFAULT"

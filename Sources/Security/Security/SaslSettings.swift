@@ -9,7 +9,7 @@ package struct SaslSettings: Equatable, Sendable {
     package var failureDelayMilliseconds = 100
     /// How long a client has to authenticate.
     package var timeoutMilliseconds = 10_000
-    /// With these, PLAIN admits no stored user.
+    /// If set, PLAIN accepts only these users, and no stored user.
     package var plainUsers: PlainUsers?
 
     package init() {}

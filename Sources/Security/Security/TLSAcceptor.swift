@@ -9,10 +9,10 @@ package protocol TLSAcceptor: Sendable {
     /// Closing `socket` ends the handshake. After an error the caller closes it.
     func accept(_ socket: Socket, on loop: EventLoop) async throws(TLSRefusal) -> TLSConnection
 
-    /// The subject of a certificate that was presented elsewhere, if a handshake here would accept
+    /// Returns the subject of a certificate from another connection, if this listener would accept
     /// it now.
     ///
-    /// It checks signatures, so it is not called on a loop.
+    /// It checks signatures, so do not call it on a loop.
     func verifiedSubject(of chain: any PresentedChain) throws(TLSRefusal) -> String
 
     /// When the certificate in use expires, in seconds since 1970.
@@ -30,7 +30,8 @@ package struct TLSConnection: Sendable {
     package let socket: Socket
     /// The subject of the client's verified certificate, in the form of RFC 2253.
     package let subject: String?
-    /// In place of `subject`, on a port that leaves the verification to listeners.
+    /// The unverified chain, set instead of `subject` on a port that leaves verification to
+    /// listeners.
     package let chain: (any PresentedChain)?
 
     package init(socket: Socket, subject: String?, chain: (any PresentedChain)? = nil) {

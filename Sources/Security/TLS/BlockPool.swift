@@ -1,9 +1,9 @@
 import Bytes
 import Synchronization
 
-/// Large blocks for ciphertext, which a connection borrows for one system call or two.
+/// Large blocks for ciphertext, which a connection borrows for one or two system calls.
 ///
-/// The block that came back last is lent first, because it is still in the processor's cache.
+/// The most recently returned block is lent first, because it is still in the processor's cache.
 final class BlockPool: Sendable {
     private static let keptBlocks = 32
 

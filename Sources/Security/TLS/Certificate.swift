@@ -18,7 +18,7 @@ final class Certificate {
 
     deinit { X509_free(x509) }
 
-    /// Until when it is valid, in seconds since 1970.
+    /// The end of its validity, in seconds since 1970.
     var validUntil: Int64 { chronik_tls_seconds(X509_get0_notAfter(x509)) }
     var validFrom: Int64 { chronik_tls_seconds(X509_get0_notBefore(x509)) }
 
@@ -28,7 +28,7 @@ final class Certificate {
     /// Whether its key usage, if it states one, permits an `X509_PURPOSE_*`.
     func permits(_ purpose: Int32) -> Bool { X509_check_purpose(x509, purpose, 0) == 1 }
 
-    /// By names and key identifiers; the signature is not checked.
+    /// Returns whether `issuer` matches by names and key identifiers; the signature is not checked.
     func isIssued(by issuer: Certificate) -> Bool {
         X509_check_issued(issuer.x509, x509) == X509_V_OK
     }
@@ -42,9 +42,9 @@ final class Certificate {
         return true
     }
 
-    /// Whether a subject alternative name is that host: the address itself, or the DNS name.
+    /// Returns whether a subject alternative name matches `host`, as an IP address or a DNS name.
     ///
-    /// A wildcard stands for one label. The subject's common name counts for nothing.
+    /// A wildcard matches one label. The subject's common name is ignored.
     func isOf(_ host: String) -> Bool {
         if Self.isAddress(host) { return X509_check_ip_asc(x509, host, 0) == 1 }
         let flags = UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
@@ -70,7 +70,7 @@ final class Certificate {
         }
     }
 
-    /// At most 255 characters of a name, and nothing in it that a log line would stumble over.
+    /// Returns at most 255 characters of a name, with unprintable bytes replaced for log lines.
     private static func printable(_ bytes: UnsafeBufferPointer<UInt8>) -> String {
         String(
             decoding: bytes.prefix(255).map { (0x21...0x7e).contains($0) ? $0 : 0x3f },

@@ -10,19 +10,19 @@ package enum NodeCertificateCheck: Sendable {
     case withoutPeers
     /// Validity, usage and chain; `peers` are the hosts of the other nodes.
     case chainAndUnknownHost(peers: [String])
-    /// These, and that it names the host that this node is known by.
+    /// Validity, usage and chain, and that the certificate names this node's host.
     case chainAndHost(String, peers: [String])
-    /// As `chainAndHost`, where the host is only the one that the node listens on.
+    /// Like `chainAndHost`, if only the host that the node listens on is known.
     case chainAndBoundHost(String, peers: [String])
 }
 
-/// Refuses an own certificate that no peer would accept, with the reason that the peer would only
-/// send as an alert.
+/// Checks a node's own certificate, to explain failures that a peer would report only as an alert.
 ///
-/// Each peer verifies by its own authorities and its own list of hosts, which this node cannot see.
-/// So a chain or a host that fails here is only a warning.
+/// A certificate that no peer would accept is refused. Each peer verifies with its own authorities
+/// and list of hosts, which this node cannot see, so a chain or host that fails here is only a
+/// warning.
 struct CertificateCheck {
-    /// A node may start with a certificate that is issued just now by a clock that is ahead.
+    /// Lets a node start with a certificate that was just issued by a machine whose clock is ahead.
     private static let startSkewSeconds: Int64 = 3_600
 
     private let credentials: Credentials
@@ -37,9 +37,9 @@ struct CertificateCheck {
 
     private var own: Certificate { credentials.chain[0] }
 
-    /// Throws why the certificate cannot serve; returns why peers may refuse it.
+    /// Throws if the certificate is unusable, and returns the reasons why peers may refuse it.
     ///
-    /// A replacement must be valid already, since the old certificate can serve until then.
+    /// A replacement must be valid already, since the old certificate can be used until then.
     func run(isReplacement: Bool) throws(TLSError) -> [String] {
         defer { ErrorQueue.clear() }
         let check: NodeCertificateCheck
@@ -103,7 +103,7 @@ struct CertificateCheck {
     }
 
     private func chainError(peers: [String]) -> String? {
-        // Nodes may trust each other's own certificates, and then need not trust theirs.
+        // Nodes may pin each other's certificates, in which case a node need not trust its own.
         let arePinned = peers.allSatisfy { peer in
             credentials.authorities.contains { $0.isOf(peer) }
         }
@@ -136,7 +136,8 @@ struct CertificateCheck {
             + "\(host); issue one with that subject alternative name, or set advertised.raft.addr"
     }
 
-    /// Nodes that listen on addresses often reach each other by names, which this one cannot know.
+    /// Checks the bound host only if it has the peers' form, since nodes that bind addresses often
+    /// use names.
     private func boundHostError(_ host: String, peers: [String]) -> String? {
         let isAddress = Certificate.isAddress(host)
         return peers.allSatisfy { Certificate.isAddress($0) == isAddress } ? hostError(host) : nil

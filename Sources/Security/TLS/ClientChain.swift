@@ -2,7 +2,7 @@ import COpenSSL
 import Security
 import Synchronization
 
-/// Client certificates on a port that has no authorities of its own, and asks listeners afterwards.
+/// A client's certificates on a port without its own authorities, which listeners verify later.
 final class ClientChain: PresentedChain, @unchecked Sendable {
     // Unchecked: the certificates are only read, and OpenSSL counts references atomically.
     private struct Rejection {
@@ -10,12 +10,13 @@ final class ClientChain: PresentedChain, @unchecked Sendable {
         let reason: String
     }
 
-    /// Further ones are ignored; Java takes no longer chain either.
+    /// Further certificates are ignored; Java accepts no longer chain either.
     private static let maxCertificates = 10
 
-    /// The client's own first.
+    /// The client's own certificate comes first.
     private let certificates: [Certificate]
-    /// Each holds until its listener's files change, so a connection's requests do not repeat it.
+    /// Cached rejections, each valid until its listener's files change, so requests do not verify
+    /// again.
     private let rejections = Mutex<[Rejection]>([])
 
     /// Makes the handshake ask for a certificate, and succeed with any or none.

@@ -18,7 +18,7 @@ package final class ClientTLS: Sendable {
     private let worker: Worker
     private let verifiesHost: Bool
 
-    /// Reads the files here and now; `worker` reads the file regions that connections send.
+    /// Reads the files synchronously; `worker` reads the file regions that connections send.
     package init(_ settings: Settings, fileSystem: FileSystem, worker: Worker) throws(TLSError) {
         let role = TLSRole.client(settings)
         credentials = try Credentials(Credentials.Contents(role, fileSystem), role)
@@ -41,9 +41,9 @@ package final class ClientTLS: Sendable {
             ? nil : try MemoryFile(credentials.authorities.flatMap(\.pem))
     }
 
-    /// Performs the handshake, which closing `socket` ends.
+    /// Performs the handshake; closing `socket` aborts it.
     ///
-    /// After an error the caller closes it.
+    /// After an error, the caller must close the socket.
     package func secure(_ socket: Socket, host: String) async throws(TLSError) -> Socket {
         let secured = try TLSSocket(socket, .client, credentials, fileReader: worker)
         // Proxies route by the server name indication, which never holds an address (RFC 6066).

@@ -3,18 +3,18 @@ import Platform
 import Security
 import Synchronization
 
-/// The credentials in use, taken anew from the files whenever those have changed.
+/// The credentials in use, which are reloaded whenever their files change.
 ///
-/// The files are read on a worker; connections that are open keep what they were made with. Files
-/// that cannot be used leave the old ones in force.
+/// The files are read on a worker. Open connections keep the credentials that they were made with.
+/// If the new files are unusable, the old credentials stay in force.
 final class CredentialStore: Sendable {
     private struct State {
         var credentials: Credentials
-        /// What was found unusable, so that it is told once.
+        /// The last error about unusable files, so that it is logged only once.
         var refused: String?
         /// Stores that did not open, so that their keys are not derived again every second.
         var unreadable: Credentials.Contents?
-        /// How many days were left when it was last told that there are few.
+        /// The number of days that were left at the last expiry warning.
         var reportedDays: Int64?
     }
 
@@ -26,7 +26,7 @@ final class CredentialStore: Sendable {
     private let clock: any Clock
     private let state: Mutex<State>
 
-    /// Reads the files here and now.
+    /// Reads the files synchronously.
     init(
         _ role: TLSRole,
         _ system: FileSystem,
@@ -58,7 +58,7 @@ final class CredentialStore: Sendable {
         }
     }
 
-    /// Connections may last for months.
+    /// Schedules a periodic reload, because connections may last for months without a handshake.
     private func lookLater() {
         worker.execute(after: role.rereadNanoseconds) { [weak self] in
             guard let self else { return }
@@ -67,7 +67,7 @@ final class CredentialStore: Sendable {
         }
     }
 
-    /// As of the last reading; never waits for a disk.
+    /// The credentials from the last read; never waits for the disk.
     var latest: Credentials { state.withLock { $0.credentials } }
 
     private var role: TLSRole { latest.role }
@@ -76,14 +76,14 @@ final class CredentialStore: Sendable {
     func prepare(_ stores: KeyStoreOptions) throws(TLSError) -> Credentials {
         let role = role.with(stores)
         let new = try Credentials(try Credentials.Contents(role, system), role)
-        // A request must not cut the node off from the others.
+        // Treat warnings as errors, because a request must not disconnect the node from its peers.
         if let reason = try CertificateCheck(new, role, clock).run(isReplacement: true).first {
             throw .unusable(file: role.certificateFile, reason: reason)
         }
         return new
     }
 
-    /// With `old`, only if those are still in force.
+    /// Installs `new`; if `old` is given, only if those credentials are still in force.
     func install(_ new: Credentials, replacing old: Credentials? = nil) {
         state.withLock { if old == nil || $0.credentials === old { $0 = State(credentials: new) } }
         Self.log.info(
@@ -108,7 +108,7 @@ final class CredentialStore: Sendable {
         await worker.run { self.reread() }
     }
 
-    /// Looks at the files here and now.
+    /// Reloads the files synchronously.
     func reread() -> Credentials {
         defer { warn() }
         let old = state.withLock { $0 }
@@ -121,7 +121,8 @@ final class CredentialStore: Sendable {
             }
             guard contents != old.unreadable else { return old.credentials }
             let new = try open(contents, after: old.credentials)
-            // Removing an authority must take effect whatever that means for the own certificate.
+            // Check only a changed certificate: removing an authority must take effect even if it
+            // invalidates ours.
             if contents.certificate != old.credentials.contents.certificate {
                 try Self.check(new, role, clock, isReplacement: true)
             }
@@ -145,7 +146,7 @@ final class CredentialStore: Sendable {
         return seconds <= 0 ? 0 : seconds / 86_400 + 1
     }
 
-    /// Once a day, when there are few left.
+    /// Logs a warning once per day while the certificate is about to expire.
     private func warn() {
         let days = state.withLock { state -> Int64? in
             let days = daysLeft(of: state.credentials)

@@ -4,12 +4,13 @@ import KeyStores
 import Platform
 import Security
 
-/// What a node or a listener shows of itself and whom it trusts, as one reading of the files found it.
+/// The certificate, key and trusted authorities of a node or listener, from one read of the files.
 final class Credentials: @unchecked Sendable {
     // Unchecked: not changed once made; OpenSSL counts references to it atomically.
     /// The longest certificate chain that a client may send, as in Java.
     static let maxClientChainBytes = 32 << 10
-    /// The names of more authorities are not sent to clients: they might not fit into the message.
+    /// With more authorities, their names are not sent to clients, since they might not fit in the
+    /// message.
     static let maxNamedAuthorities = 64
 
     let context: OpaquePointer
@@ -19,10 +20,10 @@ final class Credentials: @unchecked Sendable {
     let identity: Identity?
     let authorities: [Certificate]
 
-    /// The own certificate first.
+    /// The certificate chain, starting with our own certificate.
     var chain: [Certificate] { identity?.chain ?? [] }
 
-    /// Until when the own certificate is valid, in seconds since 1970.
+    /// The expiry of our own certificate, in seconds since 1970.
     var validUntil: Int64 { chain[0].validUntil }
 
     deinit { SSL_CTX_free(context) }
@@ -176,7 +177,7 @@ final class PEMSource {
 
     deinit { BIO_free(bio) }
 
-    /// Reads on, as `body` does; what it reads from stays until it has.
+    /// Reads the next item with `body`, keeping the underlying bytes alive during the call.
     func read(_ body: (OpaquePointer?) -> OpaquePointer?) -> OpaquePointer? {
         withExtendedLifetime(self) { body(bio) }
     }

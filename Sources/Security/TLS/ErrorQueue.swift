@@ -1,11 +1,11 @@
 import COpenSSL
 
-/// What OpenSSL says of its last failure on this thread.
+/// OpenSSL's queue of errors on this thread.
 enum ErrorQueue {
-    /// Called before every record, and clearing costs more than looking.
+    /// Clears the queue if it is not empty; this runs before every record, and peeking is cheaper.
     static func clear() { if ERR_peek_error() != 0 { ERR_clear_error() } }
 
-    /// The first cause; the queue is empty afterwards.
+    /// Returns the first error and empties the queue.
     static func take() -> (code: UInt, text: String) {
         let code = ERR_get_error()
         ERR_clear_error()

@@ -2,13 +2,14 @@ import Bytes
 import Platform
 import Security
 
-/// Reads a client's first TLS record without OpenSSL, so that a connection that is silent, slow or
-/// of another protocol takes no more memory than that record.
+/// Reads a client's first TLS record without OpenSSL.
+///
+/// So a connection that is idle, slow or of another protocol uses no more memory than that record.
 enum FirstRecord {
     /// OpenSSL allocates the length that a hello claims.
     static let maxHelloBytes = 16 << 10
     private static let recordHeaderBytes = 5
-    /// Those of the record and of the handshake message in it.
+    /// The size of the record header plus the header of the handshake message in it.
     private static let headerBytes = 9
 
     static func read(from socket: Socket) async throws(TLSRefusal) -> ByteSlice {

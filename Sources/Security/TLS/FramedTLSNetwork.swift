@@ -11,23 +11,23 @@ import Synchronization
 /// alternative name is the host that `RaftHost.setPeers(_:)` gives for that node. The files are read
 /// again before each handshake; if they have become unusable, the old ones stay in use.
 public struct FramedTLSNetwork: RaftNetwork {
-    /// Reads the files of all hosts.
+    /// The worker that reads the files of all hosts.
     ///
-    /// Like their event loops, it lives as long as the process.
+    /// Like their event loops, it runs until the process exits.
     private static let worker = Mutex<Worker?>(nil)
 
     private let network: FramedNetwork
     private let files: KeyStoreOptions
 
-    /// A network of nodes that listen and dial.
+    /// Creates a network in which this node listens on an address and dials its peers.
     ///
     /// All files are PEM, and are checked when a host opens.
     ///
     /// - Parameters:
-    ///   - listenAddress: As for `FramedNetwork`.
-    ///   - certificateFile: This node's certificate, for servers and clients, followed by those of
-    ///     intermediate authorities.
-    ///   - keyFile: Its private key, not encrypted.
+    ///   - listenAddress: The address to listen on, as for `FramedNetwork`.
+    ///   - certificateFile: This node's certificate, valid for server and client use, followed by
+    ///     any intermediate certificates.
+    ///   - keyFile: The certificate's private key, not encrypted.
     ///   - authorityFile: The certificates of the trusted authorities, roots or intermediates.
     public init(
         listen listenAddress: String,
@@ -84,7 +84,8 @@ private final class TLSHostTransport: HostTransport {
 
     func setPeers(_ addresses: [ReplicaID: String]) throws(RaftHostError) {
         let hosts = addresses.compactMapValues { SocketAddress($0)?.host }
-        // Before the transport dials; it refuses a list with a malformed address as a whole.
+        // Set the hosts before the transport dials, unless it will refuse the list for a malformed
+        // address.
         if hosts.count == addresses.count { tls.setHosts(hosts) }
         try frames.setPeers(addresses)
     }

@@ -5,11 +5,11 @@ import Security
 
 /// A private key with its certificate chain, from stores that hold them in any order.
 final class Identity {
-    /// Issuers are looked up for this many certificates.
+    /// The maximum number of certificates whose issuers are looked up.
     private static let maxChainLength = 16
 
     let key: OpaquePointer
-    /// The key's certificate first, and each issuer after what it has issued.
+    /// The key's certificate, followed by each certificate's issuer.
     private(set) var chain: [Certificate] = []
     /// Whether the files are PEM with the key's certificate first, as other libraries need them.
     private(set) var isPlainPEM = false

@@ -6,7 +6,7 @@ package import Platform
 package import Security
 import Synchronization
 
-/// The stores of a node's listeners: those of its configuration, under what clients have set since.
+/// The stores of a node's listeners: the configured values, overridden by dynamic ones.
 package final class ListenerStores: DynamicStores {
     private typealias Values = [ListenerStoreKey: String]
 
@@ -20,7 +20,7 @@ package final class ListenerStores: DynamicStores {
     private let values = Mutex<Values>([:])
     private let users = Mutex<[String: [CredentialStore]]>([:])
 
-    /// Reads what was set before the last stop; `configured` is by listener.
+    /// Loads the dynamic values from before the last stop; `configured` is keyed by listener.
     package init(
         configured: [String: KeyStoreOptions],
         secret: KeyPassword?,
@@ -44,7 +44,8 @@ package final class ListenerStores: DynamicStores {
         } catch {
             throw StoreError("\(path): \(error); remove it to return to the configured stores")
         }
-        // No secret says whom to trust, so without one a store either opens as it did, or not at all.
+        // Skipping a secret is safe: no secret decides whom to trust, so a store opens as before or
+        // not at all.
         for (key, value) in saved where value == nil {
             CredentialStore.log.warning(
                 "the secret that encrypted a dynamic value has changed; the configured value is used",
@@ -54,7 +55,7 @@ package final class ListenerStores: DynamicStores {
         values.withLock { $0 = saved.compactMapValues { $0 } }
     }
 
-    /// As they are in force; `nil` for a listener without TLS.
+    /// The listener's effective options; `nil` for a listener without TLS.
     package subscript(listener: String) -> KeyStoreOptions? {
         options(of: listener, values.withLock { $0 })
     }
@@ -115,7 +116,7 @@ package final class ListenerStores: DynamicStores {
             throw StoreError("\(key.name) has more than \(limit) bytes, or contains NUL")
         }
         guard key.key == .keyStoreLocation || key.key == .trustStoreLocation else { return }
-        // Opening a pipe would block the worker for good.
+        // Opening a pipe would block the worker forever.
         var status = stat()
         guard stat(value, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             throw StoreError("\(key.name) is not a file on this node")

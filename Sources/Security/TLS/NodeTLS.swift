@@ -5,11 +5,11 @@ import RaftTransport
 package import Security
 import Synchronization
 
-/// TLS between the nodes of a cluster: each side shows a certificate and checks the other's.
+/// Mutual TLS between the nodes of a cluster.
 ///
-/// A node is who it says if an authority of ours signed its certificate and a subject alternative
-/// name (DNS or IP) in it is the host at which that node is configured to be reached: a dialed node
-/// by the address dialed, a calling one by the node that its hello names. Nodes that share a host
+/// A node is authenticated if a trusted authority signed its certificate, and a subject alternative
+/// name (DNS or IP) is the node's configured host. For a dialed node that is the host that was
+/// dialed, and for a caller the host of the node that its hello names. Nodes that share a host
 /// share an identity.
 package final class NodeTLS: HostCheckingStage {
     let store: CredentialStore
@@ -18,7 +18,7 @@ package final class NodeTLS: HostCheckingStage {
     private let export: PEMExport?
     private let hosts: Mutex<[ReplicaID: String]>
 
-    /// Reads the files here and now; later changes are found by `worker`.
+    /// Reads the files synchronously; `worker` detects later changes.
     ///
     /// The stores of a listener may be replaced by others, in any format.
     package init(
@@ -48,8 +48,8 @@ package final class NodeTLS: HostCheckingStage {
     /// Replaces the hosts at which the nodes are reached.
     package func setHosts(_ hosts: [ReplicaID: String]) { self.hosts.withLock { $0 = hosts } }
 
-    /// Until when this node's certificate is valid, in seconds since 1970; reads the files here and
-    /// now.
+    /// The expiry of this node's certificate in seconds since 1970; rereads the files
+    /// synchronously.
     package var validUntil: Int64 { store.reread().validUntil }
 
     package func dialed(_ socket: Socket, to peer: ReplicaID) async throws -> Socket {
@@ -117,7 +117,7 @@ package final class NodeTLS: HostCheckingStage {
         do {
             try await secured.handshake()
         } catch .ended {
-            // Whoever comes and goes has said nothing wrong.
+            // A peer that only connects and disconnects has sent no invalid input.
             throw NetworkError.closed
         } catch .network(let error) {
             throw error

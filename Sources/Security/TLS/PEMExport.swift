@@ -56,7 +56,7 @@ package final class MemoryFile: Sendable {
 
     package var path: String { "/proc/self/fd/\(descriptor)" }
 
-    /// Atomic for a reader of ``path``.
+    /// Replaces the content, atomically for a reader of ``path``.
     func replace(with other: MemoryFile) -> Bool {
         withExtendedLifetime(other) { dup2(other.descriptor, descriptor) >= 0 }
             && fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0

@@ -11,10 +11,11 @@ package final class ServerTLS: TLSAcceptor {
     private let timeoutMilliseconds: Int
     private let verifiers: [CredentialStore]
 
-    /// Reads and checks the files here and now.
+    /// Reads and checks the files synchronously.
     ///
-    /// `worker` reads them later, and the file regions that connections send. With `verifiers`,
-    /// clients are asked for a certificate of those listeners, which the caller has them verify.
+    /// `worker` rereads them later, and reads the file regions that connections send. With
+    /// `verifiers`, clients are asked for a certificate that those listeners accept, and the caller
+    /// must have the listeners verify it.
     package init(
         _ settings: ListenerTLSSettings,
         verifiers: [ServerTLS] = [],

@@ -1,18 +1,19 @@
 package import Platform
 
-/// Why a connection is not let in, or certificates cannot be used.
+/// The reason why a connection is refused, or why certificates cannot be used.
 package enum TLSError: Error, Equatable {
-    /// A file that this node needs to show who it is, or to check who others are.
+    /// A file with this node's certificate, key or trusted authorities cannot be used.
     case unusable(file: String, reason: String)
-    /// The peer's certificate is not one that the authorities vouch for, now and for this use.
+    /// The peer's certificate does not chain to a trusted authority, or is invalid now or for this
+    /// use.
     case untrusted(reason: String)
-    /// The peer shows no certificate.
+    /// The peer presented no certificate.
     case noCertificate
-    /// The certificate is good, but of somebody else.
+    /// The certificate is trusted, but names other hosts.
     case wrongName(node: String, expected: String, presented: [String])
-    /// A node that nobody has told this one about.
+    /// The peer's node id is not in this node's list of hosts.
     case unknownNode(String)
-    /// The handshake broke off, by the rules of TLS or the word of the peer.
+    /// The handshake failed because of a protocol error or an alert from the peer.
     case handshake(reason: String)
     /// The peer closed before the handshake was over.
     case ended

@@ -2,13 +2,13 @@ import COpenSSL
 import Platform
 import Security
 
-/// What credentials are for, and what follows from that.
+/// The purpose of credentials, which determines their TLS parameters.
 enum TLSRole: Sendable {
     /// Between nodes: TLS 1.3, and both sides present a certificate.
     case node(KeyStoreOptions, NodeCertificateCheck)
-    /// For clients.
+    /// A listener that accepts clients.
     case listener(ListenerTLSSettings)
-    /// Of a client, which need not have a certificate.
+    /// A client, which need not have a certificate.
     case client(ClientTLS.Settings)
 
     var stores: KeyStoreOptions {
@@ -53,7 +53,7 @@ enum TLSRole: Sendable {
         return all.filter { $0.version == version }
     }
 
-    /// In OpenSSL's numbers.
+    /// The range of TLS versions, as OpenSSL's constants.
     var versions: ClosedRange<Int32> {
         let oldest = cipherSuites(of: .tls12).isEmpty ? TLS1_3_VERSION : TLS1_2_VERSION
         return oldest...(cipherSuites(of: .tls13).isEmpty ? oldest : TLS1_3_VERSION)
@@ -69,9 +69,10 @@ enum TLSRole: Sendable {
         }
     }
 
-    /// A node also reads its files before each handshake.
+    /// The interval between periodic reloads of the files.
     ///
-    /// A listener does not, since anybody can start one.
+    /// A node also reloads before each handshake. A listener does not, since any client can start
+    /// one.
     var rereadNanoseconds: Int64 {
         if case .listener = self { .seconds(1) } else { .seconds(43_200) }
     }

@@ -2,35 +2,36 @@ import Bytes
 import COpenSSL
 import Platform
 
-/// A socket whose bytes are encrypted on the one behind it.
+/// A socket that encrypts its bytes onto an underlying socket.
 ///
-/// Memory a connection takes: one block of arriving ciphertext, small until a read fills it; small
-/// blocks of leaving ciphertext; a borrowed large block during a large read or write; and what OpenSSL
-/// holds of a record each way. Nothing is decrypted before it is read, nothing read before it is asked for.
+/// A connection uses this memory: one block of incoming ciphertext, which is small until a read
+/// fills it; small blocks of outgoing ciphertext; a borrowed large block during a large read or
+/// write; and OpenSSL's buffer for one record in each direction. Data is read and decrypted only
+/// when the caller asks for it.
 ///
-/// | call | suspends for |
+/// | call | suspends until |
 /// |---|---|
-/// | ``read(into:)``, ``peek()`` | a whole record |
-/// | ``write(_:)`` | the last byte to be taken by the socket behind |
+/// | ``read(into:)``, ``peek()`` | a whole record has arrived |
+/// | ``write(_:)`` | the underlying socket has accepted the last byte |
 final class TLSSocket: Socket, @unchecked Sendable {
-    // Unchecked: confined to the loop of the socket behind it.
+    // Unchecked: confined to the loop of the underlying socket.
     enum Side {
         /// The ends of a connection between two nodes.
         case client, server
-        /// The server of a client, which may be anybody.
+        /// The server side of a connection from an untrusted client.
         case listener(EventLoop)
     }
 
     private static let smallBlockBytes = 4 << 10
     private static let arrivingBytes = 64 << 10
-    /// The plaintext that one system call sends at most.
+    /// The maximum plaintext that one system call sends.
     private static let leavingBytes = 128 << 10
     /// What a record adds to its content, and space for a key update or an alert before it.
     private static let recordOverhead = 128
     private static let maxRecordBytes = RecordGatherer.maxRecordBytes
-    /// A client that always has more to read lets the others on its loop run after so many blocks.
+    /// The number of full blocks after which a busy client yields to the others on its loop.
     private static let blocksPerTurn = 3
-    /// What a refused peer may still send while it is told why.
+    /// The maximum bytes that are drained from a refused peer while it reads its alert.
     private static let refusedBytes = 64 << 10
 
     private static let largeBlocks = BlockPool(blockBytes: ciphertextBytes(of: leavingBytes))
@@ -60,7 +61,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
     /// A small block that is not in use.
     private var spare: ByteStorage?
     private var isFlushing = false
-    /// Whoever found a flush under way: a reader that has to answer, or a writer behind it.
+    /// The callers that wait for a flush in progress: a reader that must respond, or a writer.
     private var flushWaiters: [UnsafeContinuation<Void, Never>] = []
     /// 1 while the first byte of the next write is encrypted already; see ``writeNow(_:)``.
     private var encryptedAhead = 0
@@ -113,7 +114,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
 
     // MARK: Handshake
 
-    /// Makes the connection ready for use, or throws; the caller closes it then.
+    /// Performs the handshake; after an error, the caller must close the socket.
     func handshake() async throws(TLSError) {
         do {
             while true {
@@ -122,7 +123,8 @@ final class TLSSocket: Socket, @unchecked Sendable {
                 let outcome = outcome(code)
                 let failure = outcome == .failed ? handshakeFailure() : nil
                 if let failure {
-                    // The reason counts, even if the peer has left before the alert.
+                    // Report the failure even if the peer has closed before the alert could be
+                    // sent.
                     try? await flush()
                     throw failure
                 }
@@ -157,8 +159,9 @@ final class TLSSocket: Socket, @unchecked Sendable {
         return .handshake(reason: reason)
     }
 
-    /// Waits for a refused peer to leave: what it has sent meanwhile would otherwise make the
-    /// kernel throw away the alert that says why.
+    /// Reads until a refused peer closes.
+    ///
+    /// Closing with unread input would make the kernel discard the alert that explains the refusal.
     func drain() async {
         var rest = Self.refusedBytes
         while rest > 0, let count = try? await plain.read(into: freeSpace), count > 0 {
@@ -175,7 +178,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
     }
 
     override func peek() async throws(NetworkError) -> UInt8? {
-        // Outlives the wait, as memory of this frame would not have to.
+        // Allocate on the heap, because stack memory need not survive the suspension.
         let byte = UnsafeMutableRawBufferPointer.allocate(byteCount: 1, alignment: 1)
         defer { byte.deallocate() }
         return try await receive(into: byte, SSL_peek_ex) == 0 ? nil : byte[0]
@@ -220,7 +223,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
                 return filled
             case .failed:
                 if filled > 0 {
-                    // Told by the next read.
+                    // The next read reports the error.
                     return filled
                 }
                 throw readFailure()
@@ -229,9 +232,9 @@ final class TLSSocket: Socket, @unchecked Sendable {
         throw .closed
     }
 
-    /// Many Kafka clients close without `close_notify`.
+    /// Handles a close without `close_notify`, which many Kafka clients omit.
     ///
-    /// A request that is cut short still shows, by its length.
+    /// A truncated request is still detected by its length.
     private func endWithoutAlert() throws(NetworkError) -> Int {
         if case .listener = side { return 0 }
         isBroken = true
@@ -249,7 +252,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
         UnsafeMutableRawBufferPointer(start: arriving.start, count: arriving.capacity)
     }
 
-    /// Reads ciphertext, only when all that was read before is used up; false at the stream's end.
+    /// Reads more ciphertext once the previous input is used up; returns false at the stream's end.
     private func fill() async throws(NetworkError) -> Bool {
         precondition(
             wire.pointee.in_count == 0,
@@ -329,7 +332,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
             switch outcome(code) {
             case .done: continue
             case .wantsFreeSpace: return done
-            // Between handshakes a writer waits for nothing.
+            // After the handshake, a write never needs input.
             case .wantsInput, .ended, .failed: throw readFailure()
             }
         }
@@ -364,11 +367,11 @@ final class TLSSocket: Socket, @unchecked Sendable {
         throw .refused(address: peer, reason: "\(file.path): \(failure)")
     }
 
-    /// What is encrypted cannot be taken back.
+    /// Encrypts and writes as many bytes as possible without waiting.
     ///
-    /// So if the socket behind leaves some ciphertext, this reports one byte less than it
-    /// encrypted: the caller has to ``write(_:)`` that byte, which is skipped, and so waits for the
-    /// ciphertext to leave.
+    /// Encryption cannot be undone. So if the underlying socket does not accept all ciphertext,
+    /// this reports one byte less than it encrypted. The caller must then ``write(_:)`` that byte,
+    /// which is skipped, and so waits until the ciphertext is sent.
     override func writeNow(_ bytes: ByteSlice) -> Int {
         guard isWritable, !isFlushing, wire.pointee.out_count == 0, encryptedAhead == 0,
             bytes.count > 1
@@ -385,7 +388,8 @@ final class TLSSocket: Socket, @unchecked Sendable {
         return count - encryptedAhead
     }
 
-    /// Lets so much plaintext leave in as few system calls as ``leavingBytes`` allows.
+    /// Picks an output block that sends `count` bytes in as few system calls as ``leavingBytes``
+    /// allows.
     private func reserve(for count: Int) {
         let wanted = Self.ciphertextBytes(of: min(count, Self.leavingBytes))
         guard wanted > leaving.capacity, wire.pointee.out_count == 0 else { return }
@@ -405,10 +409,10 @@ final class TLSSocket: Socket, @unchecked Sendable {
         wire.pointee.out_capacity = block.capacity
     }
 
-    /// Writes all ciphertext there is.
+    /// Writes all pending ciphertext.
     ///
-    /// A reader flushes too, when what it reads asks for an answer: the second of the two waits for
-    /// the first, and finds room then.
+    /// A reader also flushes if its input requires a response. If both flush, the second waits for
+    /// the first, and then finds free space.
     private func flush() async throws(NetworkError) {
         while isFlushing {
             await suspend(unless: !isFlushing) { flushWaiters.append($0) }
@@ -431,7 +435,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
         }
     }
 
-    /// Sends what reading has made, an alert or an answer, unless a writer will.
+    /// Sends an alert or response that reading has produced, unless a writer will send it.
     private func sendWhatIsLeft() {
         guard !isFlushing, wire.pointee.out_count > 0 else { return }
         let count = wire.pointee.out_count
@@ -447,7 +451,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
 
     // MARK: Closing
 
-    /// Tells the peer that nothing more follows; what it sends can still be read.
+    /// Sends `close_notify`; the peer's data can still be read.
     func sayEnd() {
         guard !isBroken, !hasSaidEnd, !isFlushing else { return }
         hasSaidEnd = true
@@ -468,7 +472,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
         plain.abort()
     }
 
-    // MARK: What OpenSSL says
+    // MARK: OpenSSL's results
 
     private enum Outcome { case done, wantsInput, wantsFreeSpace, ended, failed }
 

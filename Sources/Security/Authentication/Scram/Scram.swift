@@ -24,7 +24,8 @@ package enum Scram {
         )
     }
 
-    /// From what AlterUserScramCredentials carries; fast enough for a loop.
+    /// Derives a credential from the salted password of AlterUserScramCredentials; fast enough for
+    /// a loop.
     package static func credential(
         saltedPassword: [UInt8],
         salt: [UInt8],
@@ -49,7 +50,7 @@ package enum Scram {
         mechanism.hmac(Array("Client Key".utf8), key: saltedPassword)
     }
 
-    /// What both sides sign.
+    /// The AuthMessage, which both sides sign.
     static func authMessage(
         clientFirstBare: [UInt8],
         serverFirst: [UInt8],

@@ -4,7 +4,7 @@ import Security
 
 /// The client's side of SCRAM (RFC 5802).
 package struct ScramClient: Sendable {
-    /// The client's final message, and what the server must answer to it.
+    /// The client's final message, and the signature that the server must respond with.
     package struct Proof: Sendable {
         package let message: [UInt8]
         fileprivate let serverSignature: [UInt8]
@@ -31,7 +31,7 @@ package struct ScramClient: Sendable {
 
     package var firstMessage: [UInt8] { header + bare }
 
-    /// Answers the server's first message; it hashes the password, which takes milliseconds.
+    /// Responds to the server's first message; hashing the password takes milliseconds.
     package func proof(for serverFirst: [UInt8]) throws(MalformedSaslMessage) -> Proof {
         let challenge = try ScramServerFirst(serverFirst)
         guard challenge.nonce.count > nonce.count, challenge.nonce.starts(with: nonce) else {
