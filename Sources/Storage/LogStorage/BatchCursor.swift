@@ -2,17 +2,18 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// A place between two batches of a segment, and the checks that the next batch must pass.
+/// A position between two batches of a segment, and the checks that the next batch must pass.
 ///
 /// | field | is checked by |
 /// |---|---|
-/// | base offset | the end of the batch before |
+/// | base offset | the end of the previous batch |
 /// | length | the CRC, and the segment's size |
 /// | leader epoch | the log's table of epochs |
 /// | magic | its only value |
 /// | all others | the CRC |
 struct BatchCursor {
-    /// What a header says that fits its place; only ``BatchCursor/verify(_:)`` confirms it.
+    /// The fields of a header that is consistent with its position; only ``BatchCursor/verify(_:)``
+    /// confirms them.
     struct Header {
         let byteCount: Int
         let nextOffset: Offset
@@ -36,7 +37,7 @@ struct BatchCursor {
 
     var isAtEnd: Bool { position >= segment.size }
 
-    /// `bytes` begin with the next batch's header.
+    /// Parses and checks the next batch's header, with which `bytes` begin.
     func header(_ bytes: ByteSlice) throws(SegmentDamage) -> Header {
         let batch = RecordBatch(committed: bytes)
         let count = Int(bytes.loadBigEndian(at: 8, as: Int32.self)) + RecordBatch.lengthPrefixBytes

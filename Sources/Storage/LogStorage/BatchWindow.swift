@@ -4,15 +4,15 @@ import Platform
 
 /// The newest batches of a partition, in memory, in order and without gaps.
 struct BatchWindow {
-    /// Memory that a batch takes beside its bytes, about: its slot here, the object that owns it, and
-    /// the head of the request it came in.
+    /// The approximate memory of a batch besides its bytes: its slot here, its owner object, and
+    /// the header of its request.
     static let overhead = 192
 
     private struct Slot {
         let baseOffset: Int64
         let nextOffset: Int64
         let maxTimestamp: Int64
-        /// Bytes of all batches through this one, since the window began.
+        /// The running total of batch bytes through this batch, since the window began.
         let end: Int
         let bytes: ByteSlice
         /// Only a mirror appends gap batches.
@@ -23,11 +23,11 @@ struct BatchWindow {
 
     private var slots: [Slot] = []
     private var first = 0
-    /// Place of the first batch that is in no segment.
+    /// The index of the first batch that is not in a segment.
     private var firstUnflushed = 0
-    /// The batches since the last ``takeUnflushed()``, listed while the processor has them cached.
+    /// The batches since the last ``takeUnflushed()``, listed while they are in the CPU cache.
     ///
-    /// Listing thousands at once would stall the loop for milliseconds, on their reference counts.
+    /// Listing thousands at once would stall the loop for milliseconds on reference counting.
     private var untaken: [RecordBatch] = []
     private var end = 0
     private(set) var memory = 0
@@ -55,7 +55,7 @@ struct BatchWindow {
         return slot.memory
     }
 
-    /// The batches that overlap `offsets`, of which memory holds the first.
+    /// Reads the batches that overlap `offsets`, whose first offset must be in memory.
     func read(_ offsets: Range<Offset>, maxBytes: Int, minOneBatch: Bool) -> ReadBatches {
         var place = place(of: offsets.lowerBound.rawValue)
         #if CHRONIK_PLANT
@@ -83,7 +83,7 @@ struct BatchWindow {
             for slot in slots[place..<after] where !slot.isGap { rope.append(slot.bytes) }
             return ReadBatches(rope, end: end)
         }
-        // Small batches are gathered into one piece, large ones go as they are.
+        // Small batches are copied into one piece, and large ones are passed without a copy.
         var out = ByteWriter(capacity: copied)
         for slot in slots[place..<after] where !slot.isGap { out.write(slot.bytes) }
         return ReadBatches(out.finish(), end: end)
@@ -96,7 +96,7 @@ struct BatchWindow {
         return end - slots[place].end + slots[place].bytes.count
     }
 
-    /// The batch that holds an offset: the first that ends after it.
+    /// The index of the batch that holds an offset, which is the first that ends after it.
     private func place(of offset: Int64) -> Int {
         // Most readers are near the end, and older slots are not in the processor's cache.
         var (low, high) = (max(first, slots.count - 4), slots.count)
@@ -108,19 +108,20 @@ struct BatchWindow {
         return low
     }
 
-    /// The first batch, from the one that holds an offset on, with at least that timestamp.
+    /// The first batch with at least `timestamp`, starting at the one that holds `offset`.
     func firstBatch(from offset: Offset, reaching timestamp: Int64) -> RecordBatch? {
         slots[place(of: offset.rawValue)...].first { $0.maxTimestamp >= timestamp }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
-    /// Of the batches from the one that holds an offset.
+    /// The batch with the largest timestamp, starting at the one that holds `offset`.
     func batchOfMaxTimestamp(from offset: Offset) -> RecordBatch? {
         slots[place(of: offset.rawValue)...].max { $0.maxTimestamp < $1.maxTimestamp }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
-    /// The batches from the one that holds an offset to the one that takes them to `maxBytes`.
+    /// The batches from the one that holds `offset` through the one that reaches `maxBytes` in
+    /// total.
     func batches(from offset: Offset, maxBytes: Int) -> [RecordBatch] {
         let start = end - bytes(from: offset)
         return slots[place(of: offset.rawValue)...]
@@ -137,7 +138,7 @@ struct BatchWindow {
         slots[firstUnflushed...].map { RecordBatch(committed: $0.bytes) }
     }
 
-    /// The same for a flush; only one that follows a failure has to list them again.
+    /// The unflushed batches for a flush; only a flush after a failure has to list them again.
     mutating func takeUnflushed() -> [RecordBatch] {
         defer { untaken = [] }
         return untaken.count == slots.count - firstUnflushed ? untaken : unflushed
@@ -147,7 +148,7 @@ struct BatchWindow {
         slots[firstUnflushed...].reversed().lazy.map { RecordBatch(committed: $0.bytes) }
     }
 
-    /// Everything below `offset` is in segments; returns how many bytes that newly are.
+    /// Marks the batches below `offset` as flushed, and returns the newly flushed bytes.
     mutating func markFlushed(through offset: Offset) -> Int {
         var count = 0
         while firstUnflushed < slots.count, slots[firstUnflushed].nextOffset <= offset.rawValue {
@@ -167,8 +168,7 @@ struct BatchWindow {
             first += 1
         }
         memory -= count
-        // The memory of the dropped slots is given back with the array's next compaction; their
-        // batches are given back now.
+        // The dropped batches are freed now, and their slots with the array's next compaction.
         if first == slots.count || first - start > 0 && first > slots.count / 2 || first > 1024 {
             slots.removeFirst(first)
             firstUnflushed -= first

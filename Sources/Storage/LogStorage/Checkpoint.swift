@@ -2,10 +2,10 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// What a partition's segments vouch for: the file `checkpoint` in its directory.
+/// The durable description of a partition's segments: the file `checkpoint` in its directory.
 ///
-/// Written after everything it names is synced. After a crash, segment bytes beyond it are cut; the
-/// write-ahead log has what came after it.
+/// It is written after all files that it names are synced. After a crash, segment bytes beyond it
+/// are truncated; the write-ahead log has the later entries.
 ///
 /// Layout, integers most significant byte first:
 ///
@@ -21,23 +21,23 @@ import Platform
 ///     version 4 only: sections (see ``CheckpointSections``)
 ///     CRC-32C u32 of all before it
 ///
-/// A checkpoint without sections is written as version 3, which release 0.1.0 reads. Version 1 had
-/// neither snapshot index nor membership; version 2 did not say who was forgotten, which is read as
-/// anybody. The segments of a log that came as a snapshot lie in a directory of their own, so
-/// replacing the checkpoint replaces the whole log at once.
+/// A checkpoint without sections is written as version 3, which release 0.1.0 reads. Version 1 has
+/// neither snapshot index nor membership. Version 2 lacks the forgotten producers, so any producer
+/// counts as possibly forgotten. The segments of a log that came as a snapshot are in their own
+/// directory, so replacing the checkpoint replaces the whole log atomically.
 package struct Checkpoint: Sendable, Equatable {
     package static let fileName = "checkpoint"
     static let temporaryName = fileName + ".tmp"
     private static let magic: UInt32 = 0x4348_4b50
     private static let versionWithoutSections: UInt16 = 3
     private static let version: UInt16 = 4
-    /// Far above what a hundred thousand producers take.
+    /// The size limit, which is far above the size with a hundred thousand producers.
     static let maxBytes = 256 << 20
 
-    /// The Raft index of the snapshot the log began with; 0: with none.
+    /// The Raft index of the snapshot that the log began with; 0 if there was none.
     package var snapshotIndex: UInt64 = 0
-    /// Who belonged to the group at the Raft index, where the log came as a snapshot and the Raft
-    /// log may not know of it yet; opaque.
+    /// The group's membership at the Raft index, as opaque bytes; after a snapshot the Raft log may
+    /// not have it yet.
     package var membership = ByteSlice()
     package var raftIndex: UInt64 = 0
     package var raftTerm = LeaderEpoch(0)
@@ -50,9 +50,11 @@ package struct Checkpoint: Sendable, Equatable {
     package var transactions = TransactionState()
     package var remote = RemoteLog()
     package var features = FeatureSections()
-    /// Where the stored checkpoint has the extents of `remote`, unless it holds them itself.
+    /// The files in which the stored checkpoint keeps the extents of `remote`; `nil` if it holds
+    /// them inline.
     var extentFiles: ExtentFiles?
-    /// Those that other types own; the checkpoint's own are decoded into the properties above.
+    /// The sections that other types own; the checkpoint's own are decoded into the properties
+    /// above.
     package var sections = CheckpointSections()
 
     /// Replaces the directory's checkpoint durably; all that it names must be synced.
@@ -65,8 +67,8 @@ package struct Checkpoint: Sendable, Equatable {
 
     /// Writes the checkpoint under its temporary name.
     ///
-    /// The file there may be the checkpoint before the last. It may be overwritten only if the
-    /// exchange of their names is known to be durable.
+    /// The file with that name may be the second-to-last checkpoint. It may be overwritten only if
+    /// the exchange of the two names is known to be durable.
     func stage(
         in directory: PartitionDirectory,
         format: LogFormat,
@@ -82,10 +84,10 @@ package struct Checkpoint: Sendable, Equatable {
         try scope.syncLater(file)
     }
 
-    /// Gives the staged checkpoint, which must be synced, its name.
+    /// Renames the staged checkpoint, which must be synced, to its final name.
     ///
-    /// With a volume the old file stays for the next flush: freeing it and allocating another would
-    /// take longer than writing a small partition's batches.
+    /// With a volume, the old file is kept for the next flush, because freeing it and allocating
+    /// another would take longer than writing a small partition's batches.
     static func publish(
         in directory: PartitionDirectory,
         on volume: (any Volume)?,
@@ -130,7 +132,8 @@ package struct Checkpoint: Sendable, Equatable {
         }
     }
 
-    /// The files that an encoded checkpoint refers to, which are not read.
+    /// The files of aborted transactions that an encoded checkpoint refers to, without reading
+    /// them.
     static func abortedFiles(
         of bytes: ByteSlice,
         in directory: PartitionDirectory
@@ -160,7 +163,8 @@ package struct Checkpoint: Sendable, Equatable {
         extentFiles?.files.map { $0.path(in: home) } ?? []
     }
 
-    /// A self-contained checkpoint, as a snapshot has it, refers to no file but segments.
+    /// Encodes the checkpoint; a self-contained one, as in a snapshot, refers to no files except
+    /// segments.
     func encoded(_ format: LogFormat, isSelfContained: Bool = false) -> ByteSlice {
         let producers = producers.sorted { $0.key < $1.key }
         var sections = sections
@@ -200,7 +204,7 @@ package struct Checkpoint: Sendable, Equatable {
                 segment.baseOffset.rawValue, segment.nextOffset.rawValue, Int64(segment.size),
                 segment.maxTimestamp, segment.maxTimestampOffset.rawValue, segment.created,
             ] { out.write(number) }
-            // A snapshot has all entries, and a start only those that were written.
+            // A snapshot has all index entries, whereas a restart finds only the written ones.
             let (offsets, timestamps) =
                 isSelfContained
                 ? (segment.indexEntries, segment.timeIndexEntries)
@@ -244,8 +248,8 @@ package struct Checkpoint: Sendable, Equatable {
 
     /// Decodes a self-contained checkpoint.
     ///
-    /// One of another node becomes that of the snapshot at `snapshotIndex`. Without a directory
-    /// it must name no segment.
+    /// Another node's checkpoint becomes that of the snapshot at `snapshotIndex`. Without a
+    /// directory it must name no segment.
     package init(
         decoding slice: ByteSlice,
         in directory: PartitionDirectory?,
@@ -256,7 +260,7 @@ package struct Checkpoint: Sendable, Equatable {
         if let extentFiles { throw .invalidLength(Int64(extentFiles.files.count)) }
     }
 
-    /// Fills an empty checkpoint, but for its transactions.
+    /// Fills an empty checkpoint, except for its transactions, whose section it returns.
     private mutating func decode(
         _ slice: ByteSlice,
         in directory: PartitionDirectory?,
@@ -309,7 +313,7 @@ package struct Checkpoint: Sendable, Equatable {
         return try TransactionSection(decoding: section)
     }
 
-    /// What a log relies on without checking again; a right CRC does not vouch for it.
+    /// Checks the invariants that a log relies on, which a correct CRC does not guarantee.
     private func validate() throws(MalformedBytes) {
         // Sums and differences of smaller numbers do not overflow.
         let limit: UInt64 = 1 << 62

@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// The checkpoints that a log's state makes.
+/// Creates checkpoints from a log's state.
 extension Checkpoint {
     /// The log as of its last applied entry, with the segments that it has so far.
     package init(of log: PartitionLog) {
@@ -29,7 +29,8 @@ extension Checkpoint {
     init(afterRemovalsOf log: PartitionLog) {
         self = log.checkpoint
         segments = log.segments
-        // They describe those segments. Applying a decision in them again changes nothing.
+        // The sections describe the current segments; applying one of their decisions again changes
+        // nothing.
         sections = log.sections
         remote = log.remote
         logStartOffset = min(max(log.logStartOffset, logStartOffset), logEndOffset)
@@ -42,7 +43,7 @@ extension Checkpoint {
             self = log.checkpoint
             return
         }
-        // It has the current remote log, which may cover many more segments than the stored one.
+        // Use the current remote log, which may cover many more segments than the stored one.
         self.init(afterRemovalsOf: log)
         let uploaded = segments.firstPlace { $0.nextOffset > log.remote.end }
         if uploaded > 0 { CoverageMark.snapshotSkipsRemote.hit() }

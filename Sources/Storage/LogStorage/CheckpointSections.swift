@@ -1,9 +1,9 @@
 import Bytes
 
-/// Tagged additions to a checkpoint, by which it grows without a new format.
+/// Tagged additions to a checkpoint, which extend it without a new format.
 ///
-/// Layout: u16 count, then each section by ascending tag: tag u16, length u32, bytes. Other
-/// tags than those of ``Tag`` are ``FeatureSections``. None may be set before feature level 2.
+/// Layout: u16 count, then each section by ascending tag: tag u16, length u32, bytes. Tags that are
+/// not in ``Tag`` are ``FeatureSections``. No section may be set before feature level 2.
 package struct CheckpointSections: Sendable, Equatable {
     package enum Tag: UInt16, Sendable, CaseIterable {
         /// A u32 per segment.

@@ -7,13 +7,13 @@ import Platform
 /// It goes through the page cache, so that consumers of the same batches share one read of the disk.
 /// Each read checks all that it returns (docs/decisions/0101-cold-reads-share-the-page-cache.md).
 package struct ColdRead: Sendable {
-    /// A read returns no more, unless its first batch is longer.
+    /// The limit on a read, unless its first batch is longer.
     private static let mostBytes = 4 << 20
-    /// Read at once on the way from the index's entry to the first batch.
+    /// The read size while searching from the index entry to the first batch.
     private static let searchBytes = 16 << 10
-    /// Read at once to be checked and dropped; that stays in the processor's cache.
+    /// The read size for batches that are only checked and dropped; it fits into the CPU cache.
     private static let checkBytes = 256 << 10
-    /// Fewer bytes are copied, rather than hold a descriptor while they are sent.
+    /// Smaller results are copied, which avoids holding a descriptor while they are sent.
     private static let copiedBytes = 64 << 10
 
     package let segment: Segment
@@ -28,7 +28,7 @@ package struct ColdRead: Sendable {
     /// Whether the records are wanted in memory, by a reader that keeps or encrypts them.
     package var copies = false
 
-    /// The most that it returns, unless its first batch is longer.
+    /// The most bytes that the read returns, unless its first batch is longer.
     package var expectedBytes: Int { min(limit, segment.size) }
 
     private var limit: Int { min(maxBytes, Self.mostBytes) }
@@ -55,7 +55,8 @@ package struct ColdRead: Sendable {
             {
                 return found
             }
-            // The first batch's length may be damaged, and is confirmed only when it is taken.
+            // The first batch's length may be damaged, and is confirmed only when the batch is
+            // read.
             reader.expect(min(span, limit), chunkBytes: .max)
             var runs = BatchRuns()
             let found = try collect(&reader) { batch, _ in
@@ -66,20 +67,25 @@ package struct ColdRead: Sendable {
                 ByteRope(runs.joined(unlessAtLeast: max(Self.copiedBytes, span / 2)))
             )
         } catch let damage as SegmentDamage {
-            // The disk may read these bytes correctly the next time, and the cache would hide that.
+            // Drop the cached pages, because the disk may return these bytes correctly the next
+            // time.
             let start = damage.position - damage.position % PageCache.unitBytes
             try? segment.files.log().dropCache(start..<start + 2 * Self.mostBytes)
             throw damage
         }
     }
 
-    /// An append drops the cached pages at the segment's end, which sending would read again unchecked.
+    /// Whether the bytes can be sent as a file region.
+    ///
+    /// An append drops the cached pages at the segment's end, which sending would then read again
+    /// unchecked.
     private func isFitForRegion(_ bytes: Range<Int>) -> Bool {
         guard !copies, bytes.count >= Self.copiedBytes else { return false }
         return !mayGrow || bytes.upperBound <= segment.size - segment.size % PageCache.unitBytes
     }
 
-    /// `nil` if the batches are few or not adjacent, or the file cannot be held for them.
+    /// The batches as a file region; `nil` if they are small or not adjacent, or the file cannot be
+    /// leased.
     private func region(from start: SegmentReader) throws -> ReadBatches? {
         var reader = start
         reader.expect(limit, chunkBytes: Self.checkBytes)
@@ -138,7 +144,7 @@ enum PageCache {
     static let unitBytes = 2 << 20
 }
 
-/// Where the batches of one read lie.
+/// The file range and offsets of the batches of one read.
 private struct ServedBatches {
     private(set) var count = 0
     /// Where the first begins and the last ends in the file.
@@ -176,7 +182,8 @@ private struct BatchRuns {
         )
     }
 
-    /// A copy, unless one run has so many bytes: a shorter one would hold its whole chunk.
+    /// Joins the runs with a copy, unless there is one run of at least `least` bytes; a shorter run
+    /// would retain its whole chunk.
     func joined(unlessAtLeast least: Int) -> ByteSlice {
         if runs.count == 1, runs[0].count >= least { return runs[0] }
         var writer = ByteWriter(capacity: runs.reduce(1) { $0 + $1.count })

@@ -34,7 +34,7 @@ extension FeatureCommand {
 package protocol FeatureSection: Sendable {
     associatedtype Command: FeatureCommand
 
-    /// Its tag in a checkpoint; none of ``CheckpointSections/Tag``.
+    /// The section's tag in a checkpoint, which must differ from every ``CheckpointSections/Tag``.
     static var tag: UInt16 { get }
     /// Whether a recovery point keeps it for a partition that has no record in the bucket.
     static var outlivesRecords: Bool { get }
@@ -62,7 +62,8 @@ extension FeatureSection {
 
 /// The sections of a checkpoint that belong to features.
 ///
-/// They are bytes until ``open(_:)`` has their types. One with an unknown tag is kept as it is.
+/// They stay encoded until ``open(_:)`` supplies their types. A section with an unknown tag is kept
+/// unchanged.
 package struct FeatureSections: Sendable, Equatable {
     private var stored: [UInt16: ByteSlice] = [:]
     private var opened: [any FeatureSection] = []
@@ -78,7 +79,7 @@ package struct FeatureSections: Sendable, Equatable {
         return Section()
     }
 
-    /// Decodes the sections of these types; must follow whatever replaces the whole value.
+    /// Decodes the sections of these types; call it again after the whole value is replaced.
     package mutating func open(_ types: [any FeatureSection.Type]) throws(MalformedBytes) {
         for known in types where !opened.contains(where: { type(of: $0) == known }) {
             if let bytes = stored[known.tag] {
@@ -90,7 +91,9 @@ package struct FeatureSections: Sendable, Equatable {
         }
     }
 
-    /// - Returns: False if the entry is no command of an open section.
+    /// Applies a feature's command.
+    ///
+    /// - Returns: False if the entry is not a command of an open section.
     package mutating func apply(_ entry: ByteSlice, producers: inout ProducerTable) -> Bool {
         opened.indices.contains { opened[$0].apply(entry: entry, producers: &producers) }
     }

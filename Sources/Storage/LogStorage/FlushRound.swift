@@ -15,7 +15,7 @@ package struct FlushRound: Sendable {
     /// The most partitions that are synced file by file.
     private static let mostSyncedAlone = 8
 
-    /// What the partitions that take the steps together have in common.
+    /// How the partitions that go through the steps together share their syncs.
     private enum Sharing {
         case alone
         case few(any Volume)
@@ -73,7 +73,7 @@ package struct FlushRound: Sendable {
         guard work.count(where: { !$0.syncsAlone }) > 1 else { return nil }
         let directory = work[0].directory
         let parent = FileSystem.parent(of: directory.path)
-        // If that fails, so does each partition's own attempt, which reports it.
+        // If this fails, each partition's own attempt fails too, and reports the error.
         do { try directory.files.createDirectory(parent) } catch { return nil }
         return directory.files.openVolume(of: parent)
     }

@@ -2,40 +2,41 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// What one partition has to write: captured on its loop, performed in a ``FlushRound``.
+/// The work of one partition's flush: captured on its loop, and performed in a ``FlushRound``.
 package struct FlushWork: Sendable {
     let directory: ClaimedDirectory
-    /// The state to vouch for, with the segments as they are before this flush.
+    /// The checkpoint to write, with the segments as they are before this flush.
     let checkpoint: Checkpoint
     /// The last checkpoint, whose files exist.
     let stored: Checkpoint
     var batches: [RecordBatch] = []
-    /// For each batch, the segment that ends with it if a direct write has put it there.
+    /// For each batch, the segment that ends with it if a direct write has already written it.
     ///
-    /// It ends where no more can be in place: the loop is not to pay for thousands of small batches.
+    /// The list ends after the last batch that can be in place, so that thousands of small batches
+    /// cost the loop nothing.
     var places: [Segment?] = []
     var remains: WrittenAhead.Remains?
     /// Whether live batches may lie beyond the newest segment's size.
     var hasWrittenAhead = false
     /// Whether the batches begin a new segment, whatever the newest could still take.
     var sealsNewest = false
-    /// Direct writes may run meanwhile, so it must not write a batch.
+    /// Whether direct writes may run concurrently, so that the flush must not write a batch.
     var onlyAdopts = false
     var end: SegmentWriter.SegmentEnd?
     /// Files to remove once a durable checkpoint does not name them.
     let retired: [SegmentFiles]
     let configuration: LogConfiguration
     let format: LogFormat
-    /// After a failure, so that one bad file does not fail the syncs of other partitions again.
+    /// Set after a failure, so that one bad file does not fail the syncs of other partitions again.
     let syncsAlone: Bool
     let now: Int64
 
-    /// Everything but the new checkpoint's name.
+    /// A flush that is complete except for renaming the new checkpoint.
     struct Staged {
         let checkpoint: Checkpoint
         let appended: [Segment]
         let end: SegmentWriter.SegmentEnd?
-        /// The files of the new segments; none that was adopted.
+        /// The files of the new segments, excluding adopted ones.
         let begun: [SegmentFiles]
     }
 
@@ -56,9 +57,9 @@ package struct FlushWork: Sendable {
         directory.place.segments(ofSnapshot: checkpoint.snapshotIndex)
     }
 
-    /// Removes the ``remains`` and the files that have lost batches which were in place.
+    /// Removes the ``remains``, and the files that have lost directly written batches.
     ///
-    /// The result says how far it came, because the flush may give their names to new files.
+    /// The result records the progress, because the flush may give their names to new files.
     func prepare(_ result: inout FlushResult) throws(FileError) {
         try remains?.remove(from: home)
         result.hasRemovedRemains = remains != nil
@@ -67,7 +68,7 @@ package struct FlushWork: Sendable {
             checked = segment.files
             guard try size(of: segment.files) < segment.size else { continue }
             guard !onlyAdopts else {
-                // The next flush runs alone, and writes them from memory.
+                // The next flush is exclusive, and writes the batches from memory.
                 throw FileError(
                     .notFound,
                     operation: "adopt batches of",
@@ -91,8 +92,8 @@ package struct FlushWork: Sendable {
 
     /// Writes the batches, and the checkpoint under its temporary name.
     ///
-    /// Batches in place are adopted, unless their file is `lost`. After an error the segments are as
-    /// they were at the last checkpoint, and what is written ahead is intact.
+    /// Batches in place are adopted, unless their file is `lost`. After an error the segments are
+    /// as they were at the last checkpoint, and the batches that are written ahead are intact.
     func stage(
         _ scope: SyncScope,
         pacer: FlushPacer?,
@@ -131,7 +132,7 @@ package struct FlushWork: Sendable {
             CoverageMark.segmentNotWritten.hit()
             // The next attempt may roll at other offsets, and nothing would explain these files.
             writer.abandon()
-            // Other partitions need what is left of the disk for their checkpoints.
+            // Other partitions need the remaining disk space for their checkpoints.
             if error.reason == .noSpace, !hasWrittenAhead, let newest = checkpoint.segments.last {
                 SegmentWriter.trim(newest)
             }
@@ -183,7 +184,7 @@ package struct FlushWork: Sendable {
     func removeRetired(beside checkpoint: Checkpoint) -> (left: [SegmentFiles], error: FileError?) {
         let first = checkpoint.transactions.aborted.chunks.first?.file.lastMarker ?? Offset(.max)
         for file in storedAborted.files where file.lastMarker < first {
-            // What stays is a leftover, which the next start removes.
+            // A file that remains is a leftover, which the next startup removes.
             try? directory.files.remove(file.path(in: home))
         }
         let current = Set(checkpoint.extentPaths(in: home))
@@ -214,12 +215,12 @@ package struct FlushWork: Sendable {
     }
 }
 
-/// What came of a flush; give it back to the log it came from.
+/// The result of a flush; pass it to the log that began the flush.
 package struct FlushResult: Sendable {
-    /// `nil` if the segments are as they were at the last checkpoint.
+    /// The flush's output; `nil` if the segments are as they were at the last checkpoint.
     ///
-    /// With an ``error``, either checkpoint may be the one a power cut leaves, so what this one
-    /// vouches for must stay.
+    /// With an ``error``, a power cut may leave either checkpoint, so the data that the new one
+    /// names must be kept.
     var written: FlushWork.Staged?
     var error: FileError?
     /// Retired files that are still there.

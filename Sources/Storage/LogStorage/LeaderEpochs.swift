@@ -7,7 +7,7 @@ package struct LeaderEpochs: Sendable, Equatable {
         package let startOffset: Offset
     }
 
-    /// Epochs and offsets both rise.
+    /// The entries, with ascending epochs and offsets.
     package private(set) var entries: [Entry] = []
 
     package init() {}
@@ -30,13 +30,13 @@ package struct LeaderEpochs: Sendable, Equatable {
     package mutating func append(_ epoch: LeaderEpoch, startingAt offset: Offset) {
         if let last = entries.last {
             guard epoch > last.epoch else { return }
-            // An epoch without a record leaves no trace.
+            // An epoch without a record is not kept.
             if last.startOffset == offset { entries.removeLast() }
         }
         entries.append(Entry(epoch: epoch, startOffset: offset))
     }
 
-    /// Forgets what ended below the log's start, but for the epoch the start lies in.
+    /// Forgets the epochs that ended below `offset`, and keeps the one that contains it.
     package mutating func truncate(before offset: Offset) {
         guard let place = entries.lastIndex(where: { $0.startOffset <= offset }), place > 0 else {
             return
@@ -45,11 +45,11 @@ package struct LeaderEpochs: Sendable, Equatable {
     }
 
     /// The largest epoch with records that is not above `epoch`, and where the next one begins, as
-    /// OffsetForLeaderEpoch answers.
+    /// OffsetForLeaderEpoch returns them.
     ///
-    /// | `epoch` | answer |
+    /// | `epoch` | result |
     /// |---|---|
-    /// | above `current`, that of the leader, or none | (-1, -1): a client takes it for a log that was cut |
+    /// | above the leader's epoch `current`, or none | (-1, -1), which a client treats as a truncation |
     /// | before all that have records | itself, and where the first of them begins |
     /// | after all that have records | the last of them, and the log's end |
     package func endOffset(
@@ -68,7 +68,7 @@ package struct LeaderEpochs: Sendable, Equatable {
 }
 
 extension PartitionLog {
-    /// Where a client's log parts from this one (KIP-595); `nil` when it does not.
+    /// Where a client's log diverges from this one (KIP-595); `nil` if it does not.
     package func divergence(
         offset: Offset,
         epoch: LeaderEpoch,

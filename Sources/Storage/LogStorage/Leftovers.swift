@@ -1,11 +1,13 @@
 import KafkaProtocol
 import Platform
 
-/// Files in a partition's directory that look like the log's, and that its checkpoint does not name.
+/// Files in a partition's directory that look like the log's, and that its checkpoint does not
+/// name.
 ///
-/// Each kind says what would explain the files. That holds only if the checkpoint is the newest
-/// there was, which the Raft log knows: beside an older or a missing one, they may be the only copy
-/// of their records. So opening a log deletes nothing, and its owner decides before the first flush.
+/// Each kind names a possible cause of the files. That explanation holds only if the checkpoint is
+/// the newest one, which the Raft log knows. With an older or missing checkpoint, the files may be
+/// the only copy of their records. So opening a log deletes nothing, and its owner decides before
+/// the first flush.
 package struct Leftovers: Sendable {
     private static let suffixes = ["log", "index", "timeindex"]
 
@@ -13,10 +15,10 @@ package struct Leftovers: Sendable {
     package private(set) var obsolete: [String] = []
     /// Segments beyond the checkpoint, as a direct write or an interrupted flush leaves them.
     package private(set) var unflushed: [String] = []
-    /// Nothing that the log does explains them.
+    /// Files that no operation of the log explains.
     package private(set) var unknown: [String] = []
 
-    /// Lists the directory, which `isOwn` if it names this partition's topic; blocks.
+    /// Lists the directory; `isOwn` says whether it belongs to this partition's topic; blocks.
     init(
         beside checkpoint: Checkpoint,
         in directory: PartitionDirectory,
@@ -57,7 +59,7 @@ package struct Leftovers: Sendable {
     /// Adds the `partition.metadata` of another topic, whose removal did not finish.
     mutating func add(foreignIdentity path: String) { obsolete.append(path) }
 
-    /// Takes out the files of a segment that references in the write-ahead log name.
+    /// Removes from the lists the files of a segment that references in the write-ahead log name.
     mutating func keep(_ files: SegmentFiles) {
         let paths = [files.logPath, files.indexPath, files.timeIndexPath]
         obsolete.removeAll(where: paths.contains)

@@ -1,14 +1,15 @@
-/// Which releases must be able to read what a log writes and sends; follows the feature level.
+/// The oldest format that a log must write and send for older releases; it follows the feature
+/// level.
 package enum LogFormat: Sendable, Comparable {
-    /// Release 0.1.0 too.
+    /// Readable by release 0.1.0 too.
     case initial
     case level2
     case level3
 }
 
-/// What a topic's configuration says about its partitions' files.
+/// The part of a topic's configuration that governs its partitions' files.
 package struct LogConfiguration: Sendable, Equatable {
-    /// What stays on the disk of the records that are in the bucket; -1: no limit.
+    /// The limits on local copies of records that are in the bucket; -1 means no limit.
     package struct LocalRetention: Sendable, Equatable {
         package var bytes: Int64
         package var milliseconds: Int64
@@ -35,7 +36,7 @@ package struct LogConfiguration: Sendable, Equatable {
     /// The time that merged extents may span: `segment.ms`, before local retention shortens it.
     package var extentMilliseconds: Int64
     package var isCompacted = false
-    /// The latest act on the topic that these limits allow for; 0 without one.
+    /// The latest act on the topic that these limits take into account; 0 without one.
     package var latestAct: Int64 = 0
 
     package init(

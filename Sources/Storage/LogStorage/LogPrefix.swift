@@ -2,10 +2,11 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// The segments that a log may keep when a snapshot takes its place.
+/// The segments that a log may keep when a snapshot replaces it.
 ///
-/// Segments hold committed batches. So whole segments stay as they are, up to where both logs have
-/// the same leader epoch: entries of the same index and term follow the same entries.
+/// Segments hold committed batches. So whole segments can stay, up to the last offset at which both
+/// logs have the same leader epoch: by Raft's log matching, the earlier entries are then the same
+/// too.
 package struct LogPrefix: Sendable {
     private let segments: [Segment]
     private let epochs: LeaderEpochs
@@ -21,10 +22,12 @@ package struct LogPrefix: Sendable {
         self.compaction = compaction
     }
 
-    /// Whether the other log's compaction state is true of segments that are kept up to `end`.
+    /// Whether the other log's compaction state also holds for the segments that are kept up to
+    /// `end`.
     ///
-    /// Otherwise an old value might be kept here whose tombstone is gone there. It is true if the
-    /// states are equal and nothing that arrives was cleaned, as for a snapshot that follows another.
+    /// Otherwise this log might keep an old value whose tombstone the other log has dropped. It
+    /// holds if the states are equal and no arriving batch was cleaned, as for a snapshot that
+    /// follows another.
     private func fitsCompaction(of other: Checkpoint, upTo end: Offset) -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .compactedPrefixKept { return true }
@@ -34,7 +37,7 @@ package struct LogPrefix: Sendable {
             || end > CompactionState(other.sections).upTo && !other.remote.isTiered
     }
 
-    /// What a log keeps that is to become the other one.
+    /// The segments that can be kept when `other` replaces this log.
     func kept(in other: Checkpoint) -> [Segment] {
         let common = commonEnd(with: other)
         let kept = segments.filter {

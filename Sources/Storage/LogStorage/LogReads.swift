@@ -2,8 +2,8 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// What consumers and other replicas read of a log: only committed batches, and of a segment only
-/// what the manifest names.
+/// The reads of consumers and other replicas, which see only committed batches, and only the
+/// segment bytes that the manifest names.
 extension PartitionLog {
     package enum ReadResult {
         case bytes(ReadBatches)
@@ -18,8 +18,11 @@ extension PartitionLog {
         directory.place.segments(ofSnapshot: checkpoint.snapshotIndex)
     }
 
-    /// Whole batches from the first that ends at or after `offset`, up to `maxBytes`, at least one
-    /// if asked; none at or after `end`, where a batch begins.
+    /// Reads whole batches up to `maxBytes`, starting with the first that ends at or after
+    /// `offset`.
+    ///
+    /// With `minOneBatch` it returns at least one. It returns none at or after `end`, which must be
+    /// a batch boundary.
     package func read(
         from offset: Offset,
         before end: Offset? = nil,
@@ -32,7 +35,8 @@ extension PartitionLog {
             let offsets = offset..<(end ?? logEndOffset)
             return .bytes(tail.read(offsets, maxBytes: maxBytes, minOneBatch: minOneBatch))
         }
-        // The first local batch must not pass for the next after records that are in the bucket.
+        // If the offset is only in the bucket, the first local batch must not be returned in its
+        // place.
         guard offset >= localStartOffset || !remote.isTiered,
             let segment = manifest.segment(reaching: offset)
         else { return .offsetOutOfRange }
@@ -62,7 +66,7 @@ extension PartitionLog {
         isInMemory(offset) ? tail.batches(from: offset, maxBytes: maxBytes) : []
     }
 
-    /// Bytes in segments and not yet in them.
+    /// The bytes in segments plus the unflushed bytes.
     package var byteCount: Int { manifest.byteCount + tail.unflushedBytes }
 
     /// Everything in segments, to be read where blocking is allowed.
@@ -72,12 +76,13 @@ extension PartitionLog {
 
     // MARK: Snapshots
 
-    /// What segments and checkpoint hold now, which stays readable whatever the log does next.
+    /// A snapshot of the segments and the checkpoint, which stays readable whatever the log does
+    /// next.
     package func snapshot(format: LogFormat = .level2) -> LogSnapshot {
         LogSnapshot(Checkpoint(forSnapshotOf: self), format: format)
     }
 
-    /// What of the log may stay when a snapshot takes its place.
+    /// The part of the log that may be kept when a snapshot replaces it.
     package var prefix: LogPrefix {
         let end = damage.first?.offsets.lowerBound ?? flushedOffset
         return LogPrefix(
@@ -87,7 +92,6 @@ extension PartitionLog {
         )
     }
 
-    /// Who belonged to the group as of the last flush or the snapshot that the log came as; empty
-    /// before.
+    /// The group's membership as of the last flush or installed snapshot; empty before either.
     package var membership: ByteSlice { checkpoint.membership }
 }

@@ -1,9 +1,10 @@
 import KafkaProtocol
 import Platform
 
-/// What a partition's directory holds at a start; blocks, reads no batch and deletes no file.
+/// Reads the state of a partition's directory at startup; blocks, reads no batch and deletes no
+/// file.
 struct LogRecovery {
-    /// `nil` for a log that has been in nothing but the write-ahead log so far.
+    /// `nil` for a log that so far has been only in the write-ahead log.
     let checkpoint: Checkpoint?
     /// Segments whose files are missing or short.
     let damage: [SegmentDamage]

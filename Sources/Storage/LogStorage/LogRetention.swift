@@ -8,27 +8,30 @@ import Platform
 /// | not tiered | segments by `retention.*` | follows its segments |
 /// | tiered | uploaded segments by `local.retention.*`, and those below the start | moves by the leader's command |
 ///
-/// What is in memory alone is a segment in the making: it grows old as one, and is written when one
-/// would be closed. Otherwise new records would keep old ones there for ever.
+/// The unflushed batches count as one segment: they expire together, and are flushed when a segment
+/// of their age would be closed. Otherwise new records would keep old ones in memory forever.
 ///
 /// No limit moves the start past the ``hold``. The local copies of uploaded records are not held.
 struct LogRetention {
     enum Check { case all, withoutExpiry }
 
     struct Decision {
-        /// How many of the oldest segments go.
+        /// How many of the oldest segments are dropped.
         var drop: Int
         var logStart: Offset
         /// Whether the batches in memory should become a segment.
         var flushes: Bool
-        /// Whether the newest segment has only hidden records, which new ones must not hold back.
+        /// Whether to seal the newest segment because it has only hidden records, whose removal new
+        /// records must not delay.
         var sealsNewest = false
     }
 
-    /// A check that is due once the newest segment is not held: one that had to spare that
-    /// segment, or one that an upload or a flush has made worthwhile.
+    /// A check that is due once the newest segment is not held.
+    ///
+    /// Either an earlier check had to spare that segment, or an upload or a flush has made a check
+    /// worthwhile.
     var deferred: Check?
-    /// Milliseconds since 1970 at which retention first met what is in memory alone.
+    /// When retention first saw the current unflushed batches, in milliseconds since 1970.
     var unflushedSince: Int64?
     var segmentGrowth = LastGrowth()
     private var logGrowth = LastGrowth()
@@ -71,12 +74,13 @@ struct LogRetention {
         )
     }
 
-    /// Where `retention.*` puts the start of a tiered log.
+    /// The log start that `retention.*` gives a tiered log.
     mutating func tieredStart(of log: PartitionLog, now: Int64, _ check: Check) -> Offset {
         start(of: log, from: log.logStartOffset, Self.limits(of: log, check), now: now)
     }
 
-    /// Where the limits and the hold put the start of a log whose records below `first` are deleted.
+    /// The log start that the limits and the hold give a log whose records below `first` are
+    /// deleted.
     mutating func start(
         of log: PartitionLog,
         from first: Offset,
@@ -87,7 +91,8 @@ struct LogRetention {
         return start > first ? min(start, hold(first)) : start
     }
 
-    /// Records that are both local and remote count once, as their segments.
+    /// The log start without the hold; records that are both local and remote count once, by their
+    /// segments.
     mutating func unheldStart(
         of log: PartitionLog,
         from first: Offset,
@@ -97,7 +102,7 @@ struct LogRetention {
         let localStart = log.localStartOffset
         let remoteOnly = log.remote.extents(from: first)
             .prefix { $0.offsets.lowerBound < localStart && first < localStart }
-        // An extent that is partly local counts for nothing: too much must never be deleted.
+        // A partly local extent counts as 0 bytes, so that retention never deletes too much.
         func size(_ extent: RemoteExtent) -> Int {
             extent.offsets.upperBound <= localStart ? extent.byteCount : 0
         }
@@ -139,14 +144,16 @@ struct LogRetention {
     private static func limits(of log: PartitionLog, _ check: Check) -> LogConfiguration {
         var limits = log.configuration
         if check == .withoutExpiry { limits.retentionMilliseconds = -1 }
-        // The metadata is behind the log, and so may be the limits; or the act is about to end.
+        // The metadata lags behind the log, so the limits may be outdated; or the act is about to
+        // end.
         if log.hidden.entries.last?.act ?? 0 > limits.latestAct {
             (limits.retentionBytes, limits.retentionMilliseconds) = (-1, -1)
         }
         return limits
     }
 
-    /// A wrong clock cannot make these lose a record, so they always expire.
+    /// The local limits, which always expire by age, because a wrong clock cannot make them lose a
+    /// record.
     private static func localLimits(of log: PartitionLog) -> LogConfiguration {
         var limits = log.configuration
         let local = localRetention(of: log)
@@ -155,7 +162,7 @@ struct LogRetention {
         return limits
     }
 
-    /// All records below it are deleted or in the bucket.
+    /// The offset below which all records are deleted or in the bucket.
     private static func firstNotUploaded(in log: PartitionLog) -> Offset {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .localDroppedBeforeUpload { return Offset(.max) }
@@ -186,7 +193,8 @@ struct LogRetention {
         )
     }
 
-    /// The first offset that is left without the oldest segments and, after them, an old tail.
+    /// The first remaining offset after dropping the oldest segments and then any expired unflushed
+    /// batches.
     private mutating func start(
         of log: PartitionLog,
         from first: Offset,
@@ -206,7 +214,7 @@ struct LogRetention {
 
 /// The store that holds a log's uploads.
 package protocol RemoteStoreStatus: AnyObject, Sendable {
-    /// False while it may be the wrong one; local retention then deletes nothing.
+    /// False while it may be the wrong store; local retention then deletes nothing.
     var isConfirmed: Bool { get }
 }
 
@@ -219,7 +227,7 @@ extension PartitionLog {
         max(logStartOffset, segments.first?.baseOffset ?? flushedOffset)
     }
 
-    /// Whether every replica keeps all records on its disk, also those in the bucket: the cleaner
+    /// Whether every replica keeps all records on its disk, even uploaded ones, because the cleaner
     /// needs them.
     package var staysWhole: Bool {
         configuration.isCompacted || CompactionState(sections).needsCleaning
@@ -227,7 +235,8 @@ extension PartitionLog {
 }
 
 extension PartitionLog {
-    /// Has each decision of retention ask for the first record to keep, at or after an offset.
+    /// Sets the closure that each retention decision asks for the first record to keep, at or after
+    /// an offset.
     ///
     /// `hold` is called during that decision, so it must not ask the log about its retention.
     package func holdRetention(_ hold: @escaping (Offset) -> Offset) { retention.hold = hold }
@@ -238,7 +247,7 @@ extension PartitionLog {
         return offset > (usesBucket ? uploadedEndOffset : localStartOffset)
     }
 
-    /// Where retention puts the start of a tiered log; the leader replicates that.
+    /// The log start that retention gives a tiered log; the leader replicates it.
     package func tieredStart(now: Int64, expires: Bool = true) -> Offset {
         retention.tieredStart(of: self, now: now, expires ? .all : .withoutExpiry)
     }

@@ -2,22 +2,22 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// A partition's log as of its last checkpoint, on its way to another node (``SnapshotLayout``).
+/// A partition's log as of its last checkpoint, for sending to another node (``SnapshotLayout``).
 ///
-/// It shows the same bytes whatever the log does meanwhile: batches below the end that a checkpoint
-/// names never change, and the files are pinned until ``release()``.
+/// Its bytes stay the same whatever the log does meanwhile: batches below a checkpoint's end never
+/// change, and the files are pinned until ``release()``.
 package final class LogSnapshot: @unchecked Sendable {
     // Unchecked: read on one worker, one call at a time.
     package let raftIndex: UInt64
     package let raftTerm: Int32
-    /// Equal for equal content alone, on whichever node: the header names the segments with their
-    /// sizes and generations, and how far they are compacted.
+    /// Identifies the content on any node, because the header lists the segments with their sizes,
+    /// generations and compaction state.
     package let contentID: UInt64
     private let header: ByteSlice
     private let checkpoint: Checkpoint
     private let layout: SnapshotLayout
 
-    /// The batch that the last read ended in, and the reader behind it.
+    /// The batch in which the last read ended, and the reader positioned after it.
     private struct Progress {
         let segment: Int
         var reader: SegmentReader
@@ -69,7 +69,7 @@ package final class LogSnapshot: @unchecked Sendable {
         let inFile = tail.written * SegmentIndex.entryBytes
         guard start < inFile else { return tail.bytes.dropFirst(start - inFile) }
         let count = min(limit, inFile - start)
-        // The receiver checks the one entry it uses, and can do without.
+        // The receiver checks the one entry that it uses, and also works without an index.
         let entries = try? segment.files.index(.offsets).read(count, at: start)
         return entries ?? ByteSlice([UInt8](repeating: 0xff, count: count))
     }
@@ -97,7 +97,7 @@ package final class LogSnapshot: @unchecked Sendable {
         return current.batch.dropFirst(wanted - (current.reader.position - current.batch.count))
     }
 
-    /// Nobody reads it any more; blocks if the log has dropped some of it meanwhile.
+    /// Unpins the files after the last read; blocks if the log has dropped some of them meanwhile.
     package func release() throws(FileError) {
         var failure: FileError?
         for segment in checkpoint.segments {
@@ -107,7 +107,7 @@ package final class LogSnapshot: @unchecked Sendable {
     }
 }
 
-/// A log that has taken another's place on disk; for ``PartitionLog/finishReplacing(with:)``.
+/// A log that has replaced another on disk; pass it to ``PartitionLog/finishReplacing(with:)``.
 package struct LogReplacement: Sendable {
     let checkpoint: Checkpoint
 }

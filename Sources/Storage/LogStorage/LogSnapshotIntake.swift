@@ -2,35 +2,36 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// A ``LogSnapshot`` that arrives: written beside the log it is to replace, and checked on the way.
+/// Receives a ``LogSnapshot``, checks it, and writes it next to the log that it will replace.
 ///
-/// What the log has of it already stays: its files get second names, and only the batches from the
-/// offset where those end are wanted (``next``).
+/// Segments that the log already has are kept as hard links, and only the batches after them are
+/// requested (``next``).
 ///
 /// | a crash | leaves |
 /// |---|---|
-/// | before the checkpoint is replaced | the old log; what has arrived goes when it is opened |
-/// | after it | the new log; the old one's files go when it is opened |
+/// | before the checkpoint is replaced | the old log; the received files are removed when it is opened |
+/// | after it | the new log; the old log's files are removed when it is opened |
 package final class LogSnapshotIntake: @unchecked Sendable {
     // Unchecked: used on one worker, one call at a time.
 
-    /// What the header says, and what was made of it so far.
+    /// The content of the header, and the state of the transfer.
     private struct Transfer {
-        /// The sender's.
+        /// The sender's checkpoint.
         let checkpoint: Checkpoint
         let format: LogFormat
         let layout: SnapshotLayout
         let kept: [Segment]
         let writer: SegmentWriter
 
-        /// Batches below this offset are not wanted.
+        /// Batches below this offset are not needed.
         var firstWanted: Offset { kept.last?.nextOffset ?? .zero }
     }
 
-    /// What the next bytes are.
+    /// The part of the snapshot that the next bytes belong to.
     private enum Stage {
         case header
-        /// The index of the sender's segment in which the kept ones end, and its best entry so far.
+        /// The offset index of the sender's segment in which the kept segments end, and the best
+        /// entry so far.
         case index(Transfer, segment: Int, entry: ByteSlice?)
         /// The batch that this entry names.
         case indexedBatch(Transfer, segment: Int, entry: ByteSlice)
@@ -47,16 +48,17 @@ package final class LogSnapshotIntake: @unchecked Sendable {
     private let files: FileSystem
     private let own: LogPrefix
     private var stage = Stage.header
-    /// The place in the content of what is wanted next: behind what has arrived, or what is kept.
+    /// The position in the content of the next needed byte: after the bytes that have arrived, or
+    /// that are kept.
     package private(set) var next: UInt64 = 0
-    /// What has arrived and is not used yet; it ends at ``next``.
+    /// The bytes that have arrived and are not consumed yet; they end at ``next``.
     private var pending = ByteSlice()
     /// Chunks that follow `pending`, joined to it once a step has enough bytes.
     private var chunks: [ByteSlice] = []
     private var chunkBytes = 0
 
-    /// Takes in the snapshot as of the Raft entry `raftIndex`, where `membership` is the group's; of
-    /// the log it replaces, `own` may stay.
+    /// Receives the snapshot at the Raft entry `raftIndex`, where the group has `membership`; `own`
+    /// is the part of the old log that may be kept.
     package init(
         directory: ClaimedDirectory,
         raftIndex: UInt64,
@@ -76,9 +78,9 @@ package final class LogSnapshotIntake: @unchecked Sendable {
 
     // MARK: Content
 
-    /// Takes the bytes that follow.
+    /// Consumes the next bytes.
     ///
-    /// - Throws: `FileError`, or ``LogDamage`` when they are not what they should be.
+    /// - Throws: `FileError`, or ``LogDamage`` if the bytes are invalid.
     package func write(_ bytes: ByteSlice) throws {
         chunks.append(bytes)
         chunkBytes += bytes.count
@@ -145,7 +147,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         return true
     }
 
-    /// Makes the new log's directory, with second names for the segments that stay.
+    /// Creates the new log's directory, with hard links to the kept segments.
     private func link(_ kept: [Segment]) throws(FileError) -> [Segment] {
         try directory.make()
         try files.removeTree(home.path)
@@ -157,7 +159,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             }
             return linked
         } catch {
-            // Retention was faster, or the file system has no second names: all of it is wanted.
+            // Retention removed a segment, or the file system has no hard links, so receive the
+            // whole log.
             return try link([])
         }
     }
@@ -235,7 +238,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         return true
     }
 
-    /// The one batch that both logs must have shows that what follows fits behind what is kept.
+    /// Compares the one batch that both logs must have, which proves that the following batches
+    /// continue the kept ones.
     private func compareWithLastKept(_ batch: RecordBatch, _ transfer: Transfer) throws {
         guard let last = transfer.kept.last else { return }
         let epochs = transfer.checkpoint.epochs
@@ -251,10 +255,10 @@ package final class LogSnapshotIntake: @unchecked Sendable {
 
     // MARK: Bytes that have arrived
 
-    /// The place in the content of the first byte that is not used yet.
+    /// The position in the content of the first byte that is not consumed yet.
     private var position: UInt64 { next - UInt64(pending.count + chunkBytes) }
 
-    /// The bytes from ``position`` on; `nil` until so many have arrived.
+    /// The next `count` bytes from ``position`` on; `nil` until they have arrived.
     private func peek(_ count: Int) -> ByteSlice? {
         guard count <= pending.count + chunkBytes else { return nil }
         if count > pending.count { joinChunks() }
@@ -274,11 +278,11 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         (pending, chunks, chunkBytes) = (rope.joined() ?? ByteSlice(), [], 0)
     }
 
-    // MARK: Ends
+    // MARK: Finishing
 
-    /// All of the content must have arrived by now.
+    /// Checks that the whole content has arrived.
     ///
-    /// - Throws: ``LogDamage`` when something is missing.
+    /// - Throws: ``LogDamage`` if something is missing.
     package func checkWhole() throws { _ = try whole() }
 
     private func whole() throws -> (checkpoint: Checkpoint, format: LogFormat) {
@@ -288,9 +292,9 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         return (checkpoint, format)
     }
 
-    /// Everything in the segments that are to take the log's place, to be read before they do.
+    /// A replay of the new segments, to be read before they are installed.
     ///
-    /// - Throws: ``LogDamage`` when something is missing.
+    /// - Throws: ``LogDamage`` if something is missing.
     package func replay() throws -> SegmentReplay {
         let checkpoint = try whole().checkpoint
         return SegmentReplay(
@@ -300,23 +304,24 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         )
     }
 
-    /// Puts what has arrived in the log's place, durably and at once.
+    /// Replaces the log with the received one, durably and atomically.
     ///
-    /// - Throws: `FileError`, or ``LogDamage`` when something is missing; the log goes on as it was,
-    ///   and it may be tried again.
+    /// - Throws: `FileError`, or ``LogDamage`` if something is missing; the log is then unchanged,
+    ///   and the call may be retried.
     package func install() throws -> LogReplacement {
         let (checkpoint, format) = try whole()
         try files.syncDirectory(home.path)
         try files.syncDirectory(directory.path)
         try checkpoint.write(to: directory.place, format: format)
-        // This is the log now, whatever happens. What cannot be removed goes when it is opened.
+        // The new log is installed now. Files that cannot be removed are removed when it is next
+        // opened.
         try? Leftovers(beside: checkpoint, in: directory.place).removeExplained(files)
         // The last kept segment may have been the old log's newest, with padding or old bytes.
         for segment in checkpoint.segments { SegmentWriter.trim(segment) }
         return LogReplacement(checkpoint: checkpoint)
     }
 
-    /// It is not wanted any more.
+    /// Removes the received files.
     package func discard() throws(FileError) {
         stage = .discarded
         try files.removeTree(home.path)

@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// Narrows searches by time with what a log knows without reading a file.
+/// Narrows timestamp searches with a log's in-memory state, without reading a file.
 struct LogTimestamps {
     let segments: [Segment]
     let tail: BatchWindow

@@ -3,9 +3,10 @@ import KafkaProtocol
 
 /// A search for the time of the first record at or after an offset, for a consumer's lag.
 ///
-/// The time is the largest timestamp of the record's batch, so nothing is decompressed. For a record
-/// that is only in the bucket it is that of its extent. Transaction markers, aborted batches and gaps
-/// are no records: a consumer that stops before them has nothing left to read.
+/// The time is the largest timestamp of the record's batch, so nothing is decompressed. For a
+/// record that is only in the bucket it is that of its extent. Transaction markers, aborted batches
+/// and gaps do not count as records, because a consumer that stops before them has nothing left to
+/// read.
 package struct NextRecordLookup: Sendable {
     package enum Time: Sendable, Equatable {
         case noRecord
@@ -14,11 +15,13 @@ package struct NextRecordLookup: Sendable {
         case unknown
     }
 
-    /// What the segments hold from ``start`` on; a later lookup knows whether it still holds.
+    /// The result of searching the segments from ``start`` on; a later lookup can check whether it
+    /// is still valid.
     package enum Outcome: Sendable, Equatable {
-        /// Holds until that segment is replaced, as compaction does.
+        /// Valid until that segment is replaced, for example by compaction.
         case record(at: Int64, in: SegmentVersion)
-        /// Of a transaction that may yet abort: also holds only while the last stable offset stays.
+        /// A record of a transaction that may yet abort; also valid only while the last stable
+        /// offset is unchanged.
         case unstableRecord(at: Int64, in: SegmentVersion, stableOffset: Offset)
         case nothing(before: Offset)
     }
@@ -36,13 +39,13 @@ package struct NextRecordLookup: Sendable {
         }
     }
 
-    /// Batches without records after which a search gives up.
+    /// A search gives up after this many batches without records.
     static let maxSkipped = 1_024
     private static let maxSkippedBytes = 16 << 20
 
-    /// Not below the log's start.
+    /// The first offset to search, which is not below the log start.
     package let start: Offset
-    /// Those with offsets from ``start`` on that are not in memory.
+    /// The segments with offsets from ``start`` on that are not in memory.
     fileprivate var segments: [Segment] = []
     fileprivate let epochs: LeaderEpochs
     fileprivate let aborted: AbortedIndex
@@ -50,7 +53,7 @@ package struct NextRecordLookup: Sendable {
     /// The result if the segments have no record.
     fileprivate var fallback = Time.noRecord
 
-    /// The result, given what ``perform()`` has found for the same start, now or earlier.
+    /// The time, given an outcome that ``perform()`` has found for the same start, now or earlier.
     package func time(given outcome: Outcome?) -> Time {
         guard let end = segments.last?.nextOffset else { return fallback }
         switch outcome {

@@ -3,8 +3,8 @@ import Synchronization
 
 /// The segment files that a node keeps open; the least recently used are closed first.
 ///
-/// Responses that send from a file hold it by a lease. There are as many leases at most as cached
-/// files, so reads take twice `limit` descriptors, and one per read in progress.
+/// A response that sends from a file holds a lease on it. There are at most as many leases as
+/// cached files, so reads use up to twice `limit` descriptors, plus one per read in progress.
 package final class OpenFileCache: Sendable {
     enum Kind: CaseIterable { case log, directLog, index, timeIndex, append, directAppend }
 
@@ -44,7 +44,8 @@ package final class OpenFileCache: Sendable {
         }
         if let cached { return cached }
         let file = try open()
-        // Returned from the lock, so that they are closed outside it.
+        // The evicted files are returned from the closure, so that they are closed outside the
+        // lock.
         _ = state.withLock { state -> [File] in
             let evicted = state.entries.count < limit ? [] : Self.evict(from: &state)
             state.entries[key] = (file, state.uses)
@@ -53,7 +54,7 @@ package final class OpenFileCache: Sendable {
         return file
     }
 
-    /// Takes out the oldest eighth, so that the sort is paid once per many misses.
+    /// Evicts the oldest eighth, so that one sort serves many misses.
     private static func evict(from state: inout State) -> [File] {
         let uses = state.entries.values.map(\.lastUse).sorted()
         let newest = uses[uses.count / 8]
@@ -68,7 +69,7 @@ package final class OpenFileCache: Sendable {
         }
     }
 
-    /// `nil` while all leases are taken; one ends when nothing holds the returned file.
+    /// Leases a file until the returned object is released; `nil` while all leases are taken.
     func lease(_ file: File) -> File? {
         let isGranted = state.withLock { state in
             guard state.leases < limit else { return false }

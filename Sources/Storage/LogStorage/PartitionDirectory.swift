@@ -1,12 +1,12 @@
 import Bytes
 import Platform
 
-/// The directory of a partition, and the file that says whose it is: Kafka's `partition.metadata`.
+/// The directory of a partition, and the file that names its topic: Kafka's `partition.metadata`.
 ///
-/// A topic can be deleted and another of its name be made before the files of the first are gone,
-/// or before their removal is durable. The topic's id tells them apart.
+/// A topic can be deleted and recreated with the same name before the old files are gone, or before
+/// their removal is durable. The topic id distinguishes the two.
 package struct PartitionDirectory: Sendable {
-    /// What `partition.metadata` says.
+    /// The content of `partition.metadata`.
     package enum Owner: Equatable, Sendable {
         /// There is no such file.
         case unnamed
@@ -37,8 +37,8 @@ package struct PartitionDirectory: Sendable {
         self.openFiles = openFiles
     }
 
-    /// Where the segments are of a log that began with the snapshot at a Raft index, or at 0
-    /// without one.
+    /// The segment directory of a log that began with the snapshot at a Raft index; 0 means no
+    /// snapshot.
     package func segments(ofSnapshot index: UInt64) -> SegmentDirectory {
         SegmentDirectory(
             path: index == 0 ? path : "\(path)/\(Self.snapshotPrefix)\(index)",
@@ -51,7 +51,7 @@ package struct PartitionDirectory: Sendable {
 
     var hasCheckpoint: Bool { files.exists(path + "/" + Checkpoint.fileName) }
 
-    /// Reads the topic id; later versions may say more than that.
+    /// Reads the topic id, and ignores other lines that later versions may add.
     package func owner() throws(FileError) -> Owner {
         guard files.exists(identityPath) else { return .unnamed }
         let bytes: ByteSlice
@@ -66,9 +66,10 @@ package struct PartitionDirectory: Sendable {
         return ids.count == 1 ? .topic(String(ids[0].dropFirst(Self.idKey.count))) : .unreadable
     }
 
-    /// Whether it looks like what a partition left, whole or partly removed.
+    /// Whether the directory looks like a partition's, whole or partly removed.
     ///
-    /// Without the name of its topic, a checkpoint or any file that no log writes is somebody else's.
+    /// Without `partition.metadata`, a directory with a checkpoint, or with any file that no log
+    /// writes, is foreign.
     package var isClaimed: Bool {
         files.exists(identityPath)
             || (try? files.list(path))?.allSatisfy(Leftovers.isLogFile) == true
@@ -82,16 +83,16 @@ package struct PartitionDirectory: Sendable {
         return entry
     }
 
-    /// Like ``remove()``, but no file returns after a power cut.
+    /// Like ``remove()``, but no file reappears after a power cut.
     package func removeDurably() throws(FileError) {
         try remove()
         try files.syncDirectory(FileSystem.parent(of: path))
     }
 
-    /// Removes the directory and all in it; one that does not exist is fine.
+    /// Removes the directory and its content, if it exists.
     ///
-    /// The checkpoint goes first and durably: whatever else a crash leaves, no log is opened from
-    /// the rest.
+    /// The checkpoint is removed first and durably, so that no log is opened from the files that a
+    /// crash leaves.
     package func remove() throws(FileError) {
         guard files.exists(path) else { return }
         let checkpoint = path + "/" + Checkpoint.fileName
@@ -103,9 +104,9 @@ package struct PartitionDirectory: Sendable {
     }
 }
 
-/// A directory with a checkpoint does not name the topic that is to be opened.
+/// The error for a directory with a checkpoint that does not name the topic being opened.
 package struct ForeignDirectory: Error, CustomStringConvertible {
-    /// Of `partition.metadata`.
+    /// The path of `partition.metadata`.
     package let path: String
     package let owner: PartitionDirectory.Owner
 
@@ -114,17 +115,17 @@ package struct ForeignDirectory: Error, CustomStringConvertible {
     }
 }
 
-/// The directory of a partition as one topic's own.
+/// A partition's directory, claimed for one topic id.
 ///
-/// It is made with the first file that goes into it. Until then everything the partition has is in
-/// the write-ahead log, and a new topic makes nobody wait for names to become durable.
+/// It is created with its first file. Until then all the partition's data is in the write-ahead
+/// log, so creating a topic does not wait for directory syncs.
 package final class ClaimedDirectory: @unchecked Sendable {
-    // Unchecked: `state` changes only in a job that has the partition's files to itself.
+    // Unchecked: `state` changes only in a job with exclusive access to the partition's files.
     private enum State {
         case unknown
         /// The identity is written under its temporary name, and awaits the volume's sync.
         case staged
-        /// Directory and identity are there, durably.
+        /// The directory and the identity file exist durably.
         case made
     }
 
@@ -133,7 +134,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
     let spares: SpareSegments?
     private var state = State.unknown
 
-    /// The directory as that of the topic with an id, as Kafka writes it.
+    /// Claims the directory for a topic id, given in Kafka's text format.
     package init(_ place: PartitionDirectory, topicID: String) {
         self.place = place
         self.topicID = topicID
@@ -153,9 +154,9 @@ package final class ClaimedDirectory: @unchecked Sendable {
         state = .made
     }
 
-    /// Makes the directory, if that was not done yet: before anything is written into it.
+    /// Creates the directory if needed, before anything is written into it.
     ///
-    /// After an error everything is done again: names that are there may not be durable.
+    /// After an error all steps are repeated, because existing names may not be durable.
     func make() throws(FileError) {
         guard state != .made else { return }
         if files.exists(path) {
@@ -172,13 +173,13 @@ package final class ClaimedDirectory: @unchecked Sendable {
         state = .made
     }
 
-    /// Has the next write make the directory again, because it may have been deleted.
+    /// Makes the next write create the directory again, because it may have been deleted.
     func requireMaking() { state = .unknown }
 
-    /// Makes the directory that holds those of all partitions.
+    /// Creates the parent directory of all partitions.
     ///
-    /// A name that is there is synced again: the thread that made it may have failed to sync it, or
-    /// not be done yet, and a power cut would then take it away with every partition in it.
+    /// An existing name is synced again: the thread that created it may have failed to sync it, or
+    /// may not be done yet, and a power cut would then lose it with every partition in it.
     private func makeParent() throws(FileError) {
         let parent = FileSystem.parent(of: path)
         guard files.exists(parent) else { return try files.createDirectory(parent) }
@@ -206,7 +207,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
         ByteSlice("version: 0\n\(PartitionDirectory.idKey)\(topicID)\n")
     }
 
-    /// Whether another topic of the name has it, or may have.
+    /// Whether the directory belongs, or may belong, to another topic of the same name.
     package func isAnothers() throws(FileError) -> Bool {
         let owner = try place.owner()
         return owner != .unnamed && owner != .topic(topicID)

@@ -13,7 +13,7 @@ package struct PartitionFileCheck: Sendable {
         /// The paths of files of aborted transactions that were damaged or missing, and are written
         /// again.
         package var restoredAborted: [String] = []
-        /// The same of files of extents.
+        /// The paths of extent files that were damaged or missing, and are written again.
         package var restoredExtents: [String] = []
     }
 
@@ -32,7 +32,7 @@ package struct PartitionFileCheck: Sendable {
         aborted = log.checkpoint.transactions.aborted
     }
 
-    /// Also makes directories again that were deleted, so that flushes and repairs can write.
+    /// Checks the files, and recreates deleted directories so that flushes and repairs can write.
     package func perform() throws(FileError) -> Findings {
         let files = directory.files
         for path in [directory.path, home.path] where !files.exists(path) {
@@ -40,7 +40,7 @@ package struct PartitionFileCheck: Sendable {
         }
         var findings = Findings()
         let identity = directory.identity
-        // Later versions may say more.
+        // Compare only a prefix, because later versions may add lines.
         if try read(directory.place.identityPath, limit: identity.count) != identity {
             try files.replaceAtomically(directory.place.identityPath, with: identity)
             findings.restoredIdentity = directory.place.identityPath
@@ -49,7 +49,7 @@ package struct PartitionFileCheck: Sendable {
         let bytes = try read(path, limit: Checkpoint.maxBytes)
         let named = (try? Checkpoint.abortedFiles(of: bytes, in: directory.place)).map(Set.init)
         if named == nil { findings.damagedCheckpoint = path }
-        // A flush that was under way may have removed some.
+        // A flush in progress may have removed some of these files.
         for chunk in aborted.chunks where named?.contains(chunk.file) != false {
             let (path, expected) = (chunk.file.path(in: home), AbortedFile.encoded(chunk.entries))
             guard try read(path, limit: expected.count) != expected else { continue }

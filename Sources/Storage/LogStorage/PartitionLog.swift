@@ -23,17 +23,17 @@ package final class PartitionLog: @unchecked Sendable {
     package private(set) var remote: RemoteLog
     /// Objects that the bucket may have lost; local retention spares their records.
     package var lostObjects: Set<ObjectName> = []
-    /// The last Raft entry taken in, and its term.
+    /// The last applied Raft entry, and its term.
     package private(set) var appliedRaftIndex: UInt64
     package private(set) var appliedTerm: LeaderEpoch
-    /// The last Raft entry that segments and checkpoint vouch for.
+    /// The last Raft entry that the segments and the checkpoint cover.
     package private(set) var flushedRaftIndex: UInt64
     /// Bytes of batches that went into segments since the log was opened.
     package private(set) var flushedBytes = 0
 
     /// The offset after the last batch in segments.
     package private(set) var flushedOffset: Offset
-    /// A change is saved by the next flush.
+    /// The checkpoint's sections; the next flush saves any change.
     package var sections: CheckpointSections {
         didSet {
             pruneAborted()
@@ -45,9 +45,9 @@ package final class PartitionLog: @unchecked Sendable {
 
     private enum Lifecycle {
         case open
-        /// A snapshot is about to take the place of everything.
+        /// A snapshot is about to replace the whole log.
         case replacing
-        /// It is deleted: nothing is written any more, or its directory would come back.
+        /// The log is deleted, and writes nothing more, which would recreate its directory.
         case discarded
     }
 
@@ -61,7 +61,8 @@ package final class PartitionLog: @unchecked Sendable {
     private var lastGeneration: UInt32
     var retention = LogRetention()
     private var needsCheckpoint = false
-    /// As found when the log was opened; to be cleared before anything is written.
+    /// The leftovers found when the log was opened, which must be cleared before anything is
+    /// written.
     package private(set) var leftovers: Leftovers
     private(set) var tail = BatchWindow()
     /// The last checkpoint that was written.
@@ -119,10 +120,10 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Committed batches
 
-    /// Takes in the next committed batch; the log's end moves past it.
+    /// Appends the next committed batch, and advances the log end.
     ///
-    /// `now`, in milliseconds since 1970, is looked at where a producer was not heard of by this
-    /// node itself.
+    /// `now`, in milliseconds since 1970, is evaluated only for a producer's batch that this node
+    /// did not stage as leader.
     package func append(
         batch: RecordBatch,
         raftIndex: UInt64,
@@ -137,7 +138,7 @@ package final class PartitionLog: @unchecked Sendable {
         advance(raftIndex: raftIndex, term: term)
     }
 
-    /// The log of a group that begins after an entry nobody wrote.
+    /// Starts a new group's log after an initial Raft entry that was never written.
     package func begin(raftIndex: UInt64, term: LeaderEpoch) {
         precondition(appliedRaftIndex == 0, "a log at entry \(appliedRaftIndex) begins again")
         appliedRaftIndex = raftIndex
@@ -147,14 +148,14 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint.raftTerm = term
     }
 
-    /// An entry without records was applied.
+    /// Records that an entry without records was applied.
     package func advance(raftIndex: UInt64, term: LeaderEpoch) {
         precondition(raftIndex > appliedRaftIndex, "entry \(raftIndex) after \(appliedRaftIndex)")
         appliedRaftIndex = raftIndex
         appliedTerm = term
     }
 
-    /// Moves the start of the log; whole segments below it go at the next retention.
+    /// Moves the log start; the next retention check drops whole segments below it.
     package func deleteRecords(before offset: Offset) {
         guard offset > logStartOffset, offset <= logEndOffset else { return }
         logStartOffset = offset
@@ -178,22 +179,22 @@ package final class PartitionLog: @unchecked Sendable {
         remoteChanged()
     }
 
-    /// Applies a committed command that gives up the bucket: the log starts where it is local, on the
-    /// leader and here.
+    /// Applies a committed command that ends tiering; the log then starts at the later of the
+    /// leader's and this replica's local start.
     package func endTiering(logStart: Offset, raftIndex: UInt64) {
         remote.endTiering(raftIndex: raftIndex)
         deleteRecords(before: remote.isTiered ? logStart : max(logStart, localStartOffset))
         needsCheckpoint = true
     }
 
-    /// Applies a committed command by which an empty log becomes that of a recovery point.
+    /// Applies a committed command that restores an empty log from a recovery point.
     package func restore(_ saved: PartitionManifest, raftIndex: UInt64) {
         guard logEndOffset == .zero else { return }
         (logStartOffset, logEndOffset) = (saved.offsets.lowerBound, saved.offsets.upperBound)
         (flushedOffset, epochs) = (logEndOffset, saved.state.epochs)
         producers.restore(from: saved.state)
         features = saved.state.features
-        // The checkpoint may have both as of a later entry.
+        // The checkpoint may have the remote log and the sections as of a later entry.
         if raftIndex > remote.raftIndex {
             remote.restore(saved.extents, raftIndex: raftIndex)
             sections = saved.state.sections
@@ -202,7 +203,7 @@ package final class PartitionLog: @unchecked Sendable {
         needsCheckpoint = true
     }
 
-    /// Takes another replica's committed remote log, if that is of a later entry.
+    /// Adopts another replica's committed remote log, if it is as of a later entry.
     package func adopt(_ other: RemoteLog) {
         guard lifecycle == .open, let start = other.start, other.raftIndex > remote.raftIndex else {
             return
@@ -232,10 +233,10 @@ package final class PartitionLog: @unchecked Sendable {
 
     package var unflushedBytes: Int { tail.unflushedBytes }
 
-    /// What those count for in the ``TailCache``.
+    /// The memory that the unflushed batches are charged in the ``TailCache``.
     package var unflushedMemory: Int { tail.unflushedMemory }
 
-    /// Frees the memory of a log that is deleted; nothing of it is flushed any more.
+    /// Frees the memory of a deleted log, which is never flushed again.
     package func discard() {
         lifecycle = .discarded
         abandonRewrite()
@@ -257,17 +258,20 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Damage
 
-    /// Known damage of the segments, by offset; it ends when its segment is replaced or dropped.
+    /// The known damage of the segments, by offset; an entry is removed when its segment is
+    /// replaced or dropped.
     package var damage: [SegmentDamage] { manifest.damage }
 
-    /// The segment that a damage concerns; `nil` if it was dropped or replaced since it was read.
+    /// The segment that has the damage; `nil` if it was dropped or replaced since it was read.
     package func segment(of damage: SegmentDamage) -> Segment? { manifest.segment(of: damage) }
 
-    /// - Returns: Whether it concerns a current segment, and was not known.
+    /// Records damage.
+    ///
+    /// - Returns: Whether the damage is new and in a current segment.
     @discardableResult
     package func recordDamage(_ damage: SegmentDamage) -> Bool { manifest.record(damage) }
 
-    /// Replaces what is known of a segment's damage by what a whole check has found.
+    /// Replaces a segment's known damage with the result of a complete check.
     package func setDamage(_ damage: [SegmentDamage], of segment: Segment) {
         manifest.setDamage(damage, of: segment)
     }
@@ -279,13 +283,13 @@ package final class PartitionLog: @unchecked Sendable {
     /// Whether files wait for a checkpoint before they can be removed.
     package var hasRetiredSegments: Bool { !manifest.retired.isEmpty }
 
-    /// Has the next flush write a checkpoint, even if nothing has changed.
+    /// Makes the next flush write a checkpoint, even if nothing has changed.
     package func requireCheckpoint() { needsCheckpoint = true }
 
-    /// What is to be written now; `nil` when there is nothing, or a write is under way.
+    /// Begins a flush; `nil` if there is nothing to write, or a write is in progress.
     ///
-    /// `membership` is that of the group as of ``appliedRaftIndex``. With `besideWrites`, a flush that
-    /// only adopts overlaps with direct writes.
+    /// `membership` is the group's as of ``appliedRaftIndex``. With `besideWrites`, a flush that
+    /// only adopts may overlap with direct writes.
     package func beginFlush(
         now: Int64,
         membership: @autoclosure () -> ByteSlice,
@@ -303,7 +307,7 @@ package final class PartitionLog: @unchecked Sendable {
         retention.segmentGrowth.observe(logEndOffset, at: now)
         var work = begin(checkpoint, format, now: now)
         work.batches = tail.takeUnflushed()
-        // What was deleted before it got to a segment never does, where that leaves no gap.
+        // Batches that were deleted before their flush are not written, if that leaves no gap.
         if segments.isEmpty, !hasWrittenAhead {
             work.batches.removeFirst(work.batches.firstPlace { $0.nextOffset > logStartOffset })
         }
@@ -313,10 +317,10 @@ package final class PartitionLog: @unchecked Sendable {
         return work
     }
 
-    /// A flush that only takes what was dropped or rewritten out of the checkpoint; `nil` while
-    /// another is under way.
+    /// Begins a flush that only removes dropped or rewritten segments from the checkpoint; `nil`
+    /// during another flush.
     ///
-    /// It takes next to no space. What is not yet in segments stays due.
+    /// It needs almost no disk space. Unflushed batches stay due.
     package func beginRemoval(now: Int64, format: LogFormat = .level2) -> FlushWork? {
         guard mayFlush else { return nil }
         writers.begin(.exclusive)
@@ -340,10 +344,10 @@ package final class PartitionLog: @unchecked Sendable {
         )
     }
 
-    /// Takes in what a flush has done; its batches stay in memory if they are `wanted` there.
+    /// Applies the result of a flush; its batches stay in memory if they are `wanted` there.
     ///
-    /// - Throws: Why it failed; nothing is vouched for that was not before, and another may be
-    ///   begun.
+    /// - Throws: The flush's error; the flushed Raft index is then unchanged, and another flush may
+    ///   begin.
     package func finishFlush(_ result: FlushResult, wanted: Bool = true) throws(FileError) {
         writers.finish(result)
         if lifecycle != .discarded {
@@ -359,12 +363,13 @@ package final class PartitionLog: @unchecked Sendable {
         flushedRaftIndex = checkpoint.raftIndex
     }
 
-    /// Segments hold what they hold, whatever the checkpoint says.
+    /// Records the batches that are now in segments, even if the checkpoint failed to become
+    /// durable.
     private func take(_ written: FlushWork.Staged, wanted: Bool) {
         checkpoint = written.checkpoint
         manifest.apply(.append(written.appended))
         writtenAhead.adopted(before: checkpoint.logEndOffset)
-        // A restore moves it while a flush of the empty log may be under way.
+        // A restore may have moved the offset while a flush of the empty log was in progress.
         flushedOffset = max(flushedOffset, checkpoint.logEndOffset)
         let memory = tail.unflushedMemory
         let count = tail.markFlushed(through: flushedOffset)
@@ -378,10 +383,11 @@ package final class PartitionLog: @unchecked Sendable {
         }
     }
 
-    /// Work that cuts the padding off the newest segment, so that Kafka's tools can read it.
+    /// Returns work that truncates the padding of the newest segment, so that Kafka's tools can
+    /// read it.
     ///
-    /// It must be given to the worker that performs the flushes, before another is begun. `nil`
-    /// while one is under way or batches are written ahead: it would cut those off.
+    /// The work must be given to the flush worker before another flush begins. It is `nil` during a
+    /// flush or while batches are written ahead, since it would truncate them.
     package func beginTrim() -> (@Sendable () -> Void)? {
         guard mayFlush, !hasWrittenAhead, let newest = segments.last else { return nil }
         return { SegmentWriter.trim(newest) }
@@ -391,11 +397,12 @@ package final class PartitionLog: @unchecked Sendable {
 
     func requireTrim() { writtenAhead.requireTrim() }
 
-    /// A write of all batches that the segments lack; `nil` if the entries must go through the
-    /// write-ahead log.
+    /// Begins a write of all batches that the segments lack; `nil` if the entries must go through
+    /// the write-ahead log.
     ///
-    /// It overwrites batches that are no longer in the Raft log, so what replaced those must be
-    /// durable. The batches begin with the Raft log's last, and may end early at an unloaded entry.
+    /// It overwrites batches that are no longer in the Raft log, so their replacements must be
+    /// durable. The given batches start at the Raft log's last, and may end early at an unloaded
+    /// entry.
     package func beginDirectWrite(
         unappliedNewestFirst: some Sequence<RecordBatch>,
         reserveBytes: Int,
@@ -416,7 +423,7 @@ package final class PartitionLog: @unchecked Sendable {
         return DirectWrite(batches, to: self, reserveBytes: reserveBytes, now: now)
     }
 
-    /// Takes in what a direct write has done; after an error no batch of it is in place.
+    /// Applies the result of a direct write; after an error none of its batches is in place.
     package func finishDirectWrite(_ result: DirectWriteResult) throws(DirectWriteError) {
         writers.finish(result)
         if case .file = result.error { needsCheckpoint = true }
@@ -427,7 +434,7 @@ package final class PartitionLog: @unchecked Sendable {
         if let error = result.error { throw error }
     }
 
-    /// Takes in the intact batches, whose files are then no ``leftovers``.
+    /// Adds the intact batches of a scan, and removes their files from the ``leftovers``.
     package func finishScan(_ found: RecoveredWrittenAhead) {
         precondition(!hasWrittenAhead, "a second scan of \(directory.path)")
         writtenAhead.append(found.batches)
@@ -441,7 +448,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Rewriting
 
-    /// Later writes begin a new segment; false while the newest may still grow.
+    /// Makes later writes begin a new segment; returns false while the newest may still grow.
     @discardableResult
     package func sealNewestSegment() -> Bool {
         defer { manifest.sealNewest() }
@@ -480,9 +487,9 @@ package final class PartitionLog: @unchecked Sendable {
         return rewrite
     }
 
-    /// Puts a finished rewrite's segments in place; the next flush makes that durable.
+    /// Installs a finished rewrite's segments; the next flush makes that durable.
     ///
-    /// - Returns: False if its sources are gone; then it is cancelled.
+    /// - Returns: False if its sources are gone; the rewrite is then cancelled.
     package func finishRewrite(_ finished: SegmentRewrite) -> Bool {
         precondition(finished.isFinished, "a rewrite that is not synced")
         guard rewrite === finished,
@@ -497,7 +504,7 @@ package final class PartitionLog: @unchecked Sendable {
         return true
     }
 
-    /// Drops a rewrite, between two of its calls; its files go with the next flush.
+    /// Cancels a rewrite between two of its calls; the next flush removes its files.
     package func cancelRewrite(_ cancelled: SegmentRewrite) {
         guard rewrite === cancelled else { return }
         abandonRewrite()
@@ -505,13 +512,14 @@ package final class PartitionLog: @unchecked Sendable {
         if hasRetiredSegments { needsCheckpoint = true }
     }
 
-    /// Leaves the rewrite's files to whatever removes or replaces the whole directory.
+    /// Cancels the rewrite, and leaves its files to be removed or replaced with the whole
+    /// directory.
     private func abandonRewrite() {
         rewrite?.cancel()
         rewrite = nil
     }
 
-    /// Takes the entry counts of a sealed segment whose indexes were written anew.
+    /// Updates the entry counts of a sealed segment whose indexes were rebuilt.
     package func replaceIndexes(of segment: Segment) {
         if manifest.apply(.reindex(segment)) { needsCheckpoint = true }
     }
@@ -524,13 +532,14 @@ package final class PartitionLog: @unchecked Sendable {
         abandonRewrite()
     }
 
-    /// The log is what a snapshot holds; `nil`: what it was.
+    /// Replaces the log's state with a snapshot's; with `nil` the log continues unchanged.
     package func finishReplacing(with replacement: LogReplacement?) {
         if lifecycle == .replacing { lifecycle = .open }
         guard let checkpoint = replacement?.checkpoint else { return }
         forget()
         self.checkpoint = checkpoint
-        // Retention is each replica's own: what was gone here does not come back.
+        // Each replica applies retention by itself, so records that were deleted here do not come
+        // back.
         logStartOffset = min(
             max(logStartOffset, checkpoint.logStartOffset),
             checkpoint.logEndOffset
@@ -560,17 +569,18 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Retention
 
-    /// Drops what is too old, too much, or below the log's start (``LogRetention``).
+    /// Drops records that are too old, exceed the size limit, or are below the log start
+    /// (``LogRetention``).
     ///
     /// - Parameters:
     ///   - now: Milliseconds since 1970.
-    ///   - expires: Whether anything may grow old: not while the clock may be wrong.
+    ///   - expires: Whether records may expire by age; false while the clock may be wrong.
     /// - Returns: Whether a flush is due, which also removes the files.
     package func applyRetention(now: Int64, expires: Bool = true) -> Bool {
         guard lifecycle == .open else { return false }
         let decision = retention.decide(for: self, now: now, expires ? .all : .withoutExpiry)
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
-        // Direct writes could otherwise hold the segment that has to go until it is full.
+        // Otherwise direct writes could hold the segment that is due for deletion until it is full.
         if retention.deferred != nil, isWritingDirectly || hasWrittenAhead { manifest.sealNewest() }
         if decision.sealsNewest { manifest.sealNewest() }
         manifest.apply(.dropPrefix(count: decision.drop))
@@ -586,8 +596,8 @@ package final class PartitionLog: @unchecked Sendable {
     /// Whether ``applyDeferredRetention(now:)`` has something to check.
     package var isRetentionDue: Bool { retention.deferred != nil && !isNewestHeld }
 
-    /// Makes a check that a flush had limited, or that an upload or a flush of a tiered log calls
-    /// for; returns whether another flush is due.
+    /// Runs the retention check that a flush had limited, or that an upload or a flush of a tiered
+    /// log requires; returns whether another flush is due.
     package func applyDeferredRetention(now: Int64) -> Bool {
         retention.deferred.take().map { applyRetention(now: now, expires: $0 == .all) } ?? false
     }

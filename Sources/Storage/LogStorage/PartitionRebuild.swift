@@ -2,10 +2,10 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Writes the files that make a surveyed partition whole, as ``StagedFiles``; blocks.
+/// Writes the files that repair a surveyed partition, as ``StagedFiles``; blocks.
 ///
-/// Files keep their names and formats, so a release that could open the directory still can. Offsets
-/// without a batch become gap batches.
+/// Files keep their names and formats, so a release that could open the directory still can.
+/// Offsets without a batch become gap batches.
 package final class PartitionRebuild {
     /// A segment is replaced by exactly one.
     private static let unlimited = LogConfiguration(segmentBytes: .max, indexBytes: .max)
@@ -17,7 +17,7 @@ package final class PartitionRebuild {
     private let features: [any FeatureSection.Type]
     private var checkpoint: Checkpoint
     private var producers = ProducerTable()
-    /// Writes what follows the surveyed segments.
+    /// Writes the batches that follow the surveyed segments.
     private let tail: SegmentWriter
 
     /// `now` is in milliseconds since 1970.
@@ -104,10 +104,11 @@ package final class PartitionRebuild {
         checkpoint.logEndOffset = offset
     }
 
-    /// The replica then starts with the voters that the metadata names as its founders.
+    /// Clears the membership, so that the replica starts with the initial voters that the metadata
+    /// names.
     package func forgetMembership() { checkpoint.membership = ByteSlice() }
 
-    /// As DeleteRecords does.
+    /// Moves the log start, as DeleteRecords does.
     package func moveStart(to offset: Offset) {
         let start = min(offset, checkpoint.logEndOffset)
         guard start > checkpoint.logStartOffset else { return }
@@ -157,10 +158,11 @@ package final class PartitionRebuild {
         }
     }
 
-    /// Takes a recovery point's extents for the offsets that this log has uploaded.
+    /// Adopts a recovery point's extents for the offsets that this log has uploaded.
     ///
-    /// The objects that it names itself may have been replaced and collected since. A compacted log keeps
-    /// them: the point may lack a value because of a record that this log lacks.
+    /// The objects that the log names may since have been replaced and collected. A compacted log
+    /// keeps its own extents, because the point may lack a value that was superseded by a record
+    /// that this log lacks.
     package func adoptExtents(of saved: PartitionManifest) {
         let remote = checkpoint.remote
         guard let start = remote.start, checkpoint.sections[.compaction] == nil,
@@ -182,7 +184,8 @@ package final class PartitionRebuild {
         )
     }
 
-    /// Writes the checkpoint, as of a Raft entry, and `partition.metadata` unless that is right.
+    /// Writes the checkpoint as of a Raft entry, and `partition.metadata` unless it is already
+    /// correct.
     package func finish(topicID: String, raftIndex: UInt64, raftTerm: LeaderEpoch) throws {
         try tail.seal()
         if !tail.segments.isEmpty, checkpoint.segments.last?.offsets.isEmpty == true {
@@ -204,7 +207,7 @@ package final class PartitionRebuild {
         }
     }
 
-    /// Covers lost offsets.
+    /// Covers lost offsets with gap batches.
     ///
     /// Abort markers among them are written again: without its marker, an aborted transaction would
     /// hide the producer's later ones from a consumer.

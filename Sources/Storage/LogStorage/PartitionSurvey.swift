@@ -2,9 +2,9 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Everything in the directory of a partition that does not run, verified; blocks, writes nothing.
+/// Verifies all files in the directory of a stopped partition; blocks, and writes nothing.
 ///
-/// Without a usable checkpoint it derives one from the segment files, as far as they go.
+/// Without a usable checkpoint it derives one from the segment files, as far as they reach.
 package struct PartitionSurvey {
     package enum CheckpointState: Sendable {
         case intact
@@ -21,11 +21,12 @@ package struct PartitionSurvey {
         package var damage: [DamagedRange] = []
         /// Checked only for an intact segment of an intact checkpoint.
         package var hasDamagedIndex = false
-        /// The newest file goes on beyond the checkpoint, with more than padding.
+        /// Whether the newest file has more than padding beyond the checkpoint.
         package var hasBytesBeyondCheckpoint = false
     }
 
-    /// A file that begins further than this after the last is not taken for the next segment.
+    /// A file that begins more than this many offsets after the previous one does not count as the
+    /// next segment.
     private static let longestMissingRange: Int64 = 1 << 40
 
     package let directory: PartitionDirectory
@@ -34,7 +35,8 @@ package struct PartitionSurvey {
     package private(set) var segments: [SegmentState] = []
     /// Paths that are not part of the log.
     package private(set) var unnamedFiles: [String] = []
-    /// The newest file ends in damage, and no checkpoint says how many offsets that hides.
+    /// Whether the newest file ends in damage, and no checkpoint says how many offsets are lost
+    /// there.
     package private(set) var hasUnreadableEnd = false
     private(set) var checkpoint = Checkpoint()
 
@@ -53,7 +55,7 @@ package struct PartitionSurvey {
         try verify()
     }
 
-    /// Goes by the segment files, although the survey found a checkpoint.
+    /// Surveys the segment files alone, although `survey` found a checkpoint.
     package init(distrusting survey: PartitionSurvey) throws {
         directory = survey.directory
         try deriveCheckpoint()
@@ -83,7 +85,7 @@ package struct PartitionSurvey {
     /// Empty unless the checkpoint is intact.
     package var remote: RemoteLog { checkpoint.remote }
 
-    /// Whether the segment is damaged only where the bucket has its records, which the node fetches.
+    /// Whether the bucket has all damaged records of the segment, so that the node can fetch them.
     package func isRepairedFromBucket(_ state: SegmentState) -> Bool {
         let compaction = CompactionState(checkpoint.sections)
         return !state.damage.isEmpty
@@ -92,7 +94,7 @@ package struct PartitionSurvey {
             }
     }
 
-    /// Whether this has the offsets of the other's checkpoint in later rewrites, and more are intact.
+    /// Whether this survey covers the other's offsets with later rewrites, and with less damage.
     package func supersedes(_ other: PartitionSurvey) -> Bool {
         logStartOffset <= other.logStartOffset && logEndOffset >= other.logEndOffset
             && newestGeneration > other.newestGeneration
@@ -107,7 +109,8 @@ package struct PartitionSurvey {
         }
     }
 
-    /// Only a checkpoint says how many entries an index has.
+    /// True for a damaged index, and without an intact checkpoint, which alone records an index's
+    /// entry count.
     package func needsNewIndexes(_ state: SegmentState) -> Bool {
         state.hasDamagedIndex || checkpointState != .intact
     }
@@ -149,7 +152,7 @@ package struct PartitionSurvey {
             segments[segments.count - 1].hasBytesBeyondCheckpoint = hasBytes(beyond: last)
         }
         guard hasUnreadableEnd else { return }
-        // So that the file is set aside before a node writes over its end.
+        // Mark it as damaged, so that the file is set aside before a node overwrites its end.
         segments[segments.count - 1].damage.append(
             DamagedRange(
                 bytes: last.size..<last.size,
@@ -159,7 +162,10 @@ package struct PartitionSurvey {
         )
     }
 
-    /// False for a file that cannot be read there; what the checkpoint names is checked apart.
+    /// Whether the file has more than padding after the segment; false if those bytes cannot be
+    /// read.
+    ///
+    /// The bytes that the checkpoint names are checked separately.
     private func hasBytes(beyond segment: Segment) -> Bool {
         guard let file = try? directory.files.open(segment.files.logPath, .read),
             let size = try? file.size(), size > segment.size
@@ -205,17 +211,19 @@ package struct PartitionSurvey {
             guard (0...Self.longestMissingRange).contains(distance) else { continue }
             addMissingSegments(upTo: base, in: home)
             let files = try choose(among: candidates) { generations[$0] != nil }
-            // A file is sealed, and so without old bytes, before the next begins.
+            // Only the newest file can have old bytes, since a file is sealed before the next
+            // begins.
             let limit = base == logs.last?.baseOffset ? ReusedSize.read(of: files) : nil
             try addSegment(files, upTo: limit ?? .max, &producers)
         }
         producers.store(in: &checkpoint)
     }
 
-    /// One of the generations of a base offset, which come oldest first.
+    /// Chooses among the generations of one base offset, which are given oldest first.
     ///
-    /// A newer one may be unfinished, and the files that followed an older one may be removed. So it
-    /// is the oldest that another file continues, or else the oldest of those that reach furthest.
+    /// A newer one may be unfinished, and the files that followed an older one may have been
+    /// removed. So the choice is the oldest that another file continues, or else the oldest of
+    /// those that reach furthest.
     private func choose(
         among candidates: [SegmentFiles],
         beginsFile: (Offset) -> Bool
@@ -255,7 +263,7 @@ package struct PartitionSurvey {
         }
     }
 
-    /// Takes the file up to the end of its last intact batch within `limit` bytes.
+    /// Adds the file as a segment, up to the end of its last intact batch within `limit` bytes.
     private mutating func addSegment(
         _ files: SegmentFiles,
         upTo limit: Int,

@@ -5,7 +5,7 @@ import KafkaProtocol
 package struct ProducerEviction: Sendable, Equatable, BinaryCodable {
     static let maxProducers = 16_384
 
-    /// As of the decision; a producer that has appended from there on stays.
+    /// The log end at the decision; a producer that has appended at or after it is kept.
     package let logEnd: Offset
     package let producerIDs: [Int64]
 

@@ -1,17 +1,18 @@
 import KafkaProtocol
 import Platform
 
-/// What the partition knows of idempotent producers: the last five batches of each, and their
+/// A partition's state of idempotent producers: the last five batches of each, and their
 /// transactions (KIP-98).
 ///
-/// Two layers: what is committed, which every replica has, and what the leader has appended and not
-/// yet seen committed. A batch is checked against both, and moves from the second to the first.
+/// It has two layers: the committed state, which every replica has, and the staged batches, which
+/// the leader has appended but not yet seen committed. A batch is checked against both, and moves
+/// from the staged layer to the committed one.
 package struct ProducerTable: Sendable, Equatable {
     package struct Batch: Sendable, Equatable {
         package let baseSequence: Int32
         package let lastSequence: Int32
         package let baseOffset: Offset
-        /// The time that the broker stamped it with, or -1.
+        /// The timestamp that the broker assigned, or -1.
         package var logAppendTime = RecordBatch.noTimestamp
 
         package static func == (a: Batch, b: Batch) -> Bool {
@@ -25,7 +26,7 @@ package struct ProducerTable: Sendable, Equatable {
         package let coordinatorEpoch: Int32
     }
 
-    /// Differs once a marker of the producer was appended, or leadership has changed.
+    /// A value that changes when a marker of the producer is appended, or leadership changes.
     package struct TransactionStamp: Sendable, Equatable {
         fileprivate let leadership: Int
         /// The last marker's offset, or a negative number.
@@ -36,7 +37,7 @@ package struct ProducerTable: Sendable, Equatable {
         package var epoch: Int16
         /// Oldest first, five at the most.
         package var recent: [Batch] = []
-        /// Milliseconds since 1970 of the last batch.
+        /// The time of the last batch, in milliseconds since 1970.
         package var lastActive: Int64
         /// The first offset of its open transaction.
         package var transactionStart: Offset?
@@ -64,10 +65,10 @@ package struct ProducerTable: Sendable, Equatable {
         var batches: [Batch] = []
         /// The base offset of the last append, which may be a marker.
         var lastOffset = Offset.zero
-        /// As both layers together have them.
+        /// The transaction state across both layers.
         var isInTransaction: Bool
         var lastMarker: Marker?
-        /// Milliseconds since 1970 of the last append, by the leader's clock.
+        /// The time of the last append, in milliseconds since 1970 on the leader's clock.
         var lastActive: Int64 = 0
 
         /// - Returns: Whether the batch begins a transaction.
@@ -86,7 +87,7 @@ package struct ProducerTable: Sendable, Equatable {
             return true
         }
 
-        /// Forgets the batches up to a committed one, if later appends wait.
+        /// Forgets the batches up to a committed one, if later appends are still staged.
         mutating func drop(through offset: Offset) -> (lastActive: Int64, hasMore: Bool) {
             if lastOffset > offset { batches.removeAll { $0.baseOffset <= offset } }
             return (lastActive, lastOffset > offset)
@@ -100,7 +101,8 @@ package struct ProducerTable: Sendable, Equatable {
         /// Appended before at this offset, and not yet committed.
         case duplicatePending(Offset, logAppendTime: Int64 = RecordBatch.noTimestamp)
         case rejected(ErrorCode)
-        /// The producer may have outlived an earlier topic, or lost batches: this one is taken if it comes again.
+        /// The producer may have outlived an earlier topic, or lost batches; this batch is accepted
+        /// if it is sent again.
         case sendAgain
         /// The batch would begin a transaction beyond a limit, which the text names.
         case overLimit(String)
@@ -110,36 +112,38 @@ package struct ProducerTable: Sendable, Equatable {
     private static let maxProducers = 100_000
 
     package private(set) var producers: [Int64: Producer] = [:]
-    /// Of producers with larger IDs nothing was ever forgotten.
+    /// No producer with a larger id was ever forgotten.
     ///
-    /// One that is not known has nothing in the log. IDs are given in ascending blocks, so that holds
-    /// for every new producer.
+    /// So an unknown producer with a larger id has nothing in the log. Ids are assigned in
+    /// ascending blocks, so this holds for every new producer.
     package private(set) var forgottenThrough: Int64 = noneForgotten
     package static let noneForgotten: Int64 = -1
     package internal(set) var transactions = TransactionState()
     private var staged: [Int64: Staged] = [:]
-    /// Empty; the storage of a finished entry's batches, for the next entry.
+    /// An empty array with the capacity of a finished entry's batches, for reuse by the next entry.
     private var spareBatches: [Batch] = []
     /// How many transactions begin in staged batches.
     private var stagedTransactions = 0
     private var leadership = 0
     /// Keeps a stamp from repeating when a marker is forgotten with its producer.
     private var forgottenMarkers: Int64 = 0
-    /// The lowest batch of each unknown producer that was refused for now: what was sent behind it
-    /// must not overtake it.
+    /// The lowest retriably refused batch of each unknown producer, which its later batches must
+    /// not overtake.
     private var refused = RecentProducers<(epoch: Int16, sequence: Int32)>()
-    /// Since when producers that are not known have come with something else than their beginning.
+    /// For each unknown producer, when it first sent a batch that does not start at sequence 0.
     private var strangers = RecentProducers<(epoch: Int16, since: Int64)>()
-    /// Milliseconds after which a batch is not sent again: what the Java client waits for a delivery.
+    /// The milliseconds after which a missing batch will not be resent: the Java client's delivery
+    /// timeout.
     ///
-    /// aiokafka counts on after a first batch that it gave up, for ever.
+    /// After giving up on a first batch, aiokafka continues with the next sequence numbers forever.
     package static let unknownProducerTimeout: Int64 = 120_000
-    /// Where the log ended when its deleted topic came back; only a leader sets it.
+    /// The log end when the topic's deletion was undone; only a leader sets it.
     ///
     /// A producer that has not written since may have used its sequence numbers on another topic of
-    /// the name.
+    /// the same name.
     package var resumedAt = Offset.zero
-    /// Where the log went on after it may have lost cached batches; only a leader sets it.
+    /// The offset at which the log continued after a possible loss of cached batches; only a leader
+    /// sets it.
     ///
     /// A producer that has not written since may be ahead of the log, or unknown to it.
     package var lostBefore = Offset.zero
@@ -156,7 +160,7 @@ package struct ProducerTable: Sendable, Equatable {
         self.forgottenThrough = forgottenThrough
     }
 
-    /// Replaces everything by what a checkpoint holds.
+    /// Replaces the whole state with a checkpoint's.
     mutating func restore(from checkpoint: Checkpoint) {
         dropStaged()
         producers = checkpoint.producers
@@ -196,11 +200,11 @@ package struct ProducerTable: Sendable, Equatable {
 
     // MARK: Checks
 
-    /// Whether a batch or a marker may be appended, or was before.
+    /// Decides whether a batch or a marker may be appended, or is a duplicate.
     ///
-    /// `now` is in milliseconds since 1970. Producers below `firstNewProducerID` may have written to
-    /// an earlier topic of the same name. `bumpsEpoch` is true in the protocol in which every
-    /// transaction has an epoch of its own (KIP-890).
+    /// `now` is in milliseconds since 1970. Producers below `firstNewProducerID` may have written
+    /// to an earlier topic of the same name. `bumpsEpoch` is true in the protocol in which every
+    /// transaction has its own epoch (KIP-890).
     package mutating func check(
         _ batch: RecordBatch,
         now: Int64,
@@ -228,7 +232,7 @@ package struct ProducerTable: Sendable, Equatable {
         return isInTransaction(batch.producerID) ? .new : checkLimits()
     }
 
-    /// A marker that is sent again is appended again: it ends nothing (KAFKA-19999).
+    /// Checks a marker; a repeated marker is appended again, and ends no transaction (KAFKA-19999).
     private func checkMarker(_ batch: RecordBatch, bumpsEpoch: Bool) -> Verdict {
         guard let marker = TransactionMarker(batch) else { return .rejected(.invalidRecord) }
         let (id, markerEpoch) = (marker.producer.id, marker.producer.epoch)
@@ -270,7 +274,8 @@ package struct ProducerTable: Sendable, Equatable {
         let committed = producers[batch.producerID]
         let pending = staged[batch.producerID]
         guard let epoch = pending?.epoch ?? committed?.epoch else {
-            // Its first batch was sent and is not here: what was sent behind it must not be first.
+            // The producer's first batch is missing, so its later batches must not be accepted
+            // before it.
             if batch.producerID > forgottenThrough {
                 if batch.baseSequence == 0 || isLongStrange(batch, now: now) { return .new }
                 guard batch.producerID < firstNewProducerID || lostBefore(batch) > .zero else {
@@ -317,7 +322,8 @@ package struct ProducerTable: Sendable, Equatable {
         batch.isTransactional ? .zero : lostBefore
     }
 
-    /// Clients retry from their oldest batch on, so the lowest batch that comes twice is their first.
+    /// Accepts a batch on its second attempt: clients retry from their oldest batch, so the lowest
+    /// batch that arrives twice is their first.
     private mutating func checkOutliving(_ batch: RecordBatch) -> Verdict {
         let first = refused[batch.producerID]
         if first?.epoch == batch.producerEpoch, first?.sequence == batch.baseSequence {
@@ -336,7 +342,7 @@ package struct ProducerTable: Sendable, Equatable {
         return false
     }
 
-    /// A batch was refused that its producer will send again.
+    /// Records the refusal of a batch that its producer will resend.
     package mutating func refuse(_ batch: RecordBatch) {
         let id = batch.producerID
         guard batch.hasProducer, batch.hasSequence, epoch(of: id) == nil else { return }
@@ -357,7 +363,7 @@ package struct ProducerTable: Sendable, Equatable {
 
     // MARK: Appends
 
-    /// The leader has appended a batch, whose offset is assigned.
+    /// Records a batch that the leader has appended, with its offset assigned.
     package mutating func stage(_ batch: RecordBatch, now: Int64) {
         guard batch.hasProducer else { return }
         if !refused.isEmpty { refused[batch.producerID] = nil }
@@ -370,9 +376,9 @@ package struct ProducerTable: Sendable, Equatable {
         if begins { stagedTransactions += 1 }
     }
 
-    /// The batch is committed.
+    /// Records a committed batch.
     ///
-    /// `now`, in milliseconds since 1970, counts where the batch was not appended here.
+    /// `now`, in milliseconds since 1970, is used if this node did not stage the batch.
     package mutating func commit(
         _ batch: RecordBatch,
         now: @autoclosure () -> Int64 = Int64.min
@@ -424,7 +430,7 @@ package struct ProducerTable: Sendable, Equatable {
         }
     }
 
-    /// Leadership is lost: what was appended and not committed may never be.
+    /// Drops the staged batches after a leadership change, since they may never be committed.
     package mutating func dropStaged() {
         leadership += 1
         stagedTransactions = 0
@@ -433,8 +439,8 @@ package struct ProducerTable: Sendable, Equatable {
         strangers = RecentProducers()
     }
 
-    /// Forgets producers not heard of since `moment`, in milliseconds since 1970, unless they have
-    /// an open transaction.
+    /// Forgets producers that have been idle since `moment`, in milliseconds since 1970, unless
+    /// they have an open transaction.
     package mutating func expire(before moment: Int64) {
         forget(idle(since: moment))
     }
@@ -446,7 +452,8 @@ package struct ProducerTable: Sendable, Equatable {
         }
     }
 
-    /// What the leader proposes to forget the producers that ``expire(before:)`` would; `nil` for none.
+    /// The command with which the leader evicts the producers that ``expire(before:)`` would
+    /// forget; `nil` if there are none.
     package func eviction(before moment: Int64, logEnd: Offset) -> ProducerEviction? {
         let ids = idle(since: moment).sorted().prefix(ProducerEviction.maxProducers)
         return ids.isEmpty ? nil : ProducerEviction(logEnd: logEnd, producerIDs: Array(ids))
@@ -469,13 +476,13 @@ package struct ProducerTable: Sendable, Equatable {
             if producers.removeValue(forKey: id)?.lastMarker != nil { forgottenMarkers += 1 }
             forgottenThrough = max(forgottenThrough, id)
         }
-        // A dictionary never gives memory back by itself.
+        // A dictionary never shrinks its storage by itself.
         guard producers.count < producers.capacity / 3 else { return }
         producers = Dictionary(uniqueKeysWithValues: producers.map { ($0.key, $0.value) })
     }
 
     private mutating func dropLeastActive() {
-        // A tenth at once, so that it is rare.
+        // Drop a tenth at once, so that the sort is rare.
         let order = producers.filter { $0.value.transactionStart == nil }.sorted {
             ($0.value.lastActive, $0.key) < ($1.value.lastActive, $1.key)
         }
@@ -493,9 +500,9 @@ package struct ProducerTable: Sendable, Equatable {
 }
 
 extension RecordBatch {
-    /// Markers and the batches that coordinators write have none.
+    /// False for markers and for the batches that coordinators write.
     fileprivate var hasSequence: Bool { baseSequence >= 0 }
 
-    /// Not a batch that compaction has emptied: its marker may be gone.
+    /// False for a batch that compaction has emptied, whose marker may be gone.
     fileprivate var beginsTransaction: Bool { isTransactional && !isControl && !isGap }
 }

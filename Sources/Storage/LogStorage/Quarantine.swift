@@ -2,17 +2,17 @@ import Glibc
 import Platform
 import Synchronization
 
-/// Keeps files that a node cannot use and cannot explain, in `quarantine/` of its data directory.
+/// Keeps files that a node can neither use nor explain, in `quarantine/` of its data directory.
 ///
-/// Each move makes one numbered entry, below which files keep their paths:
-/// `quarantine/0003/topics/t-0/checkpoint`. Files of a `topics` or `wal` that is a volume of its own
-/// go to a `quarantine` inside that directory, so nothing is copied.
+/// Each move creates one numbered entry, below which files keep their paths:
+/// `quarantine/0003/topics/t-0/checkpoint`. If `topics` or `wal` is a separate volume, its files go
+/// to a `quarantine` inside that directory, so nothing is copied.
 ///
-/// Only an operator deletes entries, or purges their topic. While they take more than a quarter of the volume, further
-/// moves are refused. Every method blocks.
+/// Only an operator deletes entries, or purges their topic. While the entries take more than a
+/// quarter of the volume, further moves are refused. Every method blocks.
 package final class Quarantine: Sendable {
     package static let directoryName = "quarantine"
-    /// The entries may take one part in this many of their volume.
+    /// The entries may take at most 1 / `volumeShare` of their volume.
     private static let volumeShare = 4
 
     private let dataDirectory: String
@@ -52,7 +52,8 @@ package final class Quarantine: Sendable {
         return entry
     }
 
-    /// Links them durably into a new entry; the caller removes them, in an order of its choice.
+    /// Hard-links the paths durably into a new entry; the caller removes the originals, in any
+    /// order.
     package func preserve(_ paths: [String]) throws(FileError) -> String {
         defer { measure() }
         do {
@@ -65,9 +66,10 @@ package final class Quarantine: Sendable {
         }
     }
 
-    /// The newest entry with this directory, if it links all of its files that have the suffix.
+    /// The newest entry with this directory, if it links all of the directory's files that have the
+    /// suffix.
     ///
-    /// Two files count as one if both have several links, equally many, and the same size.
+    /// Two files count as the same if they have the same size, and the same link count above one.
     package func entry(linking directory: String, filesEndingWith suffix: String) -> String? {
         let entries = roots.flatMap { root in
             ((try? files.list(root)) ?? []).compactMap { name in

@@ -1,13 +1,13 @@
 import Bytes
 import KafkaProtocol
 
-/// What one read for a consumer has found in memory, in one segment or in the bucket.
+/// The batches that one read for a consumer found in memory, in one segment or in the bucket.
 ///
-/// Gap batches are left out, unless the read has found nothing else (decision 31).
+/// Gap batches are left out, unless the read found nothing else (decision 31).
 package struct ReadBatches: Sendable {
     /// Whole batches; none if the first with records does not fit.
     package let records: ByteRope
-    /// The offset after them, or where the read began if there are none.
+    /// The offset after the batches, or the read's start if there are none.
     package let end: Offset
     /// Whether no offset before ``end`` has a record; then ``records`` is one gap batch.
     package let isGap: Bool

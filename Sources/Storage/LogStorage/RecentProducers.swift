@@ -1,6 +1,6 @@
-/// A value for each of the producers that were last given one, in bounded memory.
+/// Values for the most recently updated producers, in bounded memory.
 struct RecentProducers<Value: Sendable>: Sendable {
-    /// At least so many are kept, and at most twice as many.
+    /// At least this many producers are kept, and at most twice as many.
     static var limit: Int { 768 }
 
     private var newer: [Int64: Value] = [:]

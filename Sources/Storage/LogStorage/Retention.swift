@@ -2,7 +2,7 @@ import KafkaProtocol
 
 /// Which segments have outlived their topic's configuration.
 enum Retention {
-    /// How many of the oldest go; the newest never does for its size.
+    /// How many of the oldest segments to drop; the newest is never dropped for size.
     ///
     /// `lastWritten` is when the newest segment last grew, or later.
     static func segmentsToDrop(
@@ -15,7 +15,7 @@ enum Retention {
     ) -> Int {
         var left = total
         var count = 0
-        // Some clock was ahead: a segment is no younger than the one begun after it.
+        // A clock may have been ahead, so treat no segment as younger than its successor.
         var ends = segments.dropFirst().map(\.created) + [min(lastWritten, now)]
         for place in ends.indices.dropLast().reversed() {
             ends[place] = min(ends[place], ends[place + 1])

@@ -7,7 +7,7 @@ import KafkaProtocol
 package struct Segment: Sendable, Equatable {
     /// The offset after the last batch.
     package var nextOffset: Offset
-    /// Bytes of batches in the log file; what lies beyond is padding, unfinished or old.
+    /// The bytes of batches in the log file; any further bytes are padding, unfinished or old.
     package var size = 0
     package var maxTimestamp = RecordBatch.noTimestamp
     /// The last offset of the batch with the largest timestamp.
@@ -15,7 +15,7 @@ package struct Segment: Sendable, Equatable {
     /// The newest entries may be in memory only (``UnwrittenIndexes``).
     package var indexEntries = 0
     package var timeIndexEntries = 0
-    /// Milliseconds since 1970 at which it was begun.
+    /// The creation time, in milliseconds since 1970.
     package var created: Int64
     package var files: SegmentFiles
 

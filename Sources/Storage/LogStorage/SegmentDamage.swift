@@ -1,13 +1,14 @@
 import KafkaProtocol
 import Platform
 
-/// A part of a segment that is not what was written, or cannot be read back.
+/// A part of a segment that differs from what was written, or cannot be read.
 package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertible {
     /// The segment's log file.
     package let path: String
-    /// A read reports those from the first it could not return to the segment's end.
+    /// The damaged offsets; a read reports all from the first that it could not return to the
+    /// segment's end.
     package let offsets: Range<Offset>
-    /// Where the first of them begins in the file.
+    /// The file position at which the first damaged offset begins.
     package let position: Int
     package let reason: String
 
@@ -25,7 +26,7 @@ package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertibl
 
     static let readError = "an input/output error"
 
-    /// The device refused a read, which it may not do again.
+    /// Whether the device returned a read error, which may be transient.
     package var isReadError: Bool { reason == Self.readError }
 
     /// Whether an error concerns the file itself, and not the process or the machine.
@@ -34,11 +35,11 @@ package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertibl
     }
 }
 
-/// A checkpoint or a snapshot that is not what it was written as.
+/// A checkpoint or a snapshot that differs from what was written.
 package struct LogDamage: Error, CustomStringConvertible {
     package let path: String
     package let failure: String
-    /// Nothing is damaged: a later release wrote the file.
+    /// True if nothing is damaged, but a later release wrote the file.
     package var isLaterVersion = false
 
     package var description: String { "\(path): \(failure)" }

@@ -25,9 +25,9 @@ package struct SegmentDirectory: Sendable {
 /// `<base offset>.<generation>.log` and so on, which Kafka's DumpLogSegments still accepts.
 package final class SegmentFiles: Sendable {
     private struct State {
-        /// Where batches begin that a sequential reader will want next.
+        /// The positions of the batches that sequential readers will want next.
         var hints: [(offset: Int64, position: Int)] = []
-        /// Snapshots that are being read.
+        /// The number of snapshots that are reading the files.
         var pins = 0
         var isRemovalDue = false
         var isIndexDamaged = false
@@ -71,14 +71,15 @@ package final class SegmentFiles: Sendable {
 
     func log() throws(FileError) -> File { try open(.log, logPath) }
 
-    /// The log past the page cache, for reads that are aligned.
+    /// The log file opened for aligned reads that bypass the page cache.
     func directLog() throws(FileError) -> File { try open(.directLog, logPath) }
 
     func index(_ kind: IndexKind) throws(FileError) -> File {
         try open(kind == .offsets ? .index : .timeIndex, path(of: kind))
     }
 
-    /// The log for a response, which may hold it for long; `nil` while too many files are held so.
+    /// Leases the log file to a response, which may hold it for long; `nil` while too many files
+    /// are leased.
     func leaseLog() throws(FileError) -> File? {
         if let lease = state.withLock({ $0.lease }) { return lease }
         let isRemoved = state.withLock { state in
@@ -105,7 +106,7 @@ package final class SegmentFiles: Sendable {
         }
     }
 
-    /// A read found an index file missing, short or wrong.
+    /// Whether a read found an index file missing, short or wrong.
     package var isIndexDamaged: Bool {
         get { state.withLock { $0.isIndexDamaged } }
         set { state.withLock { $0.isIndexDamaged = newValue } }
@@ -131,7 +132,7 @@ package final class SegmentFiles: Sendable {
 
     // MARK: Writing
 
-    /// The log, kept open between direct writes; opened again if it may have lost its name.
+    /// The log file, kept open between direct writes; it is reopened if it may have been unlinked.
     func logForAppending(direct: Bool) throws(FileError) -> File {
         func cached() throws(FileError) -> File {
             let kind: OpenFileCache.Kind = direct ? .directAppend : .append
@@ -152,7 +153,8 @@ package final class SegmentFiles: Sendable {
 
     var unwrittenIndexes: UnwrittenIndexes { state.withLock { $0.unwrittenIndexes } }
 
-    /// For the worker that writes the indexes; the loop may have asked for a stop meanwhile.
+    /// Called by the worker that writes the indexes; keeps `writesAtOnce`, which the loop may have
+    /// set meanwhile.
     func setUnwrittenIndexes(_ new: UnwrittenIndexes) {
         state.withLock { state in
             let writesAtOnce = state.unwrittenIndexes.writesAtOnce
@@ -169,7 +171,8 @@ package final class SegmentFiles: Sendable {
         }
     }
 
-    /// Set while the log may go on with the bytes of a dropped segment (``SpareSegments``).
+    /// Set while the log file may still end with the bytes of a dropped segment
+    /// (``SpareSegments``).
     var oldBytes: SpareBudget.Reservation? {
         get { state.withLock { $0.oldBytes } }
         set { state.withLock { $0.oldBytes = newValue } }
@@ -182,7 +185,7 @@ package final class SegmentFiles: Sendable {
 
     // MARK: Removing
 
-    /// Keeps the files until ``unpin()``, whoever removes them.
+    /// Defers any removal of the files until ``unpin()``.
     func pin() { state.withLock { $0.pins += 1 } }
 
     func unpin() throws(FileError) {
@@ -197,7 +200,8 @@ package final class SegmentFiles: Sendable {
         try remove { (path, _) throws(FileError) in try directory.files.remove(path) }
     }
 
-    /// `removeLog` must take the log's name away; it is not called for files that are pinned.
+    /// Removes the files; `removeLog` must remove or rename the log file, and is not called while
+    /// they are pinned.
     func remove(
         with removeLog: (_ path: String, _ wasSent: Bool) throws(FileError) -> Void
     ) throws(FileError) {
@@ -219,10 +223,10 @@ package final class SegmentFiles: Sendable {
         close()
     }
 
-    /// Gives the files second names in another directory.
+    /// Creates hard links to the files in another directory.
     func linked(into other: SegmentDirectory) throws(FileError) -> SegmentFiles {
         let there = other.segment(at: baseOffset, generation: generation)
-        // It may still be sent under its first name.
+        // The file may still be being sent under its first name.
         there.state.withLock { $0.wasSent = true }
         there.setUnwrittenIndexes(unwrittenIndexes)
         try directory.files.link(logPath, to: there.logPath)

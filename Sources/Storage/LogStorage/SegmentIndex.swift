@@ -2,10 +2,11 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Looks places up in a segment's index files and its ``UnwrittenIndexes``; blocks.
+/// Looks up positions in a segment's index files and its ``UnwrittenIndexes``; blocks.
 ///
-/// The files have no checksums, so an entry counts only if the batch it names confirms it. A bad
-/// entry costs time, never a record: the search begins earlier, and the index is marked as damaged.
+/// The files have no checksums, so an entry counts only if the batch that it names confirms it. A
+/// bad entry costs time but never loses a record: the search begins earlier, and the index is
+/// marked as damaged.
 struct SegmentIndex {
     /// Where a batch begins.
     struct Location: Equatable {
@@ -15,7 +16,7 @@ struct SegmentIndex {
 
     static let entryBytes = 8
     static let timeEntryBytes = 12
-    /// Bad entries in a row after which the search begins at the segment's start.
+    /// After this many consecutive bad entries, the search begins at the segment's start.
     private static let attempts = 4
 
     let segment: Segment
@@ -28,7 +29,8 @@ struct SegmentIndex {
         }
         let target = UInt32(clamping: offset.rawValue - segment.baseOffset.rawValue)
         let indexed = try location { $0.loadBigEndian(at: 0, as: UInt32.self) <= target }
-        // From the indexed batch the reader might have to cross damage.
+        // Prefer a later resume point, because the reader might have to cross damage from the
+        // indexed batch.
         guard let resumed = segment.files.resumePoints.last(where: { $0.baseOffset <= offset }),
             resumed.position > indexed?.position ?? 0
         else { return indexed }
@@ -67,7 +69,7 @@ struct SegmentIndex {
         return nil
     }
 
-    /// Where an entry leads, if the header found there is of the batch that it names.
+    /// The location of an entry's batch, if the header at that position matches the entry.
     static func confirm(_ entry: ByteSlice, by header: ByteSlice, in segment: Segment) -> Location?
     {
         let position = Int(entry.loadBigEndian(at: 4, as: UInt32.self))
@@ -78,7 +80,8 @@ struct SegmentIndex {
             return Location(position: position, baseOffset: batch.baseOffset)
         }
         #endif
-        // One byte early, a header of leader epoch 2 passes every check but that of its length.
+        // Check the length too: read one byte early, a header with leader epoch 2 passes every
+        // other check.
         let count = Int(header.loadBigEndian(at: 8, as: Int32.self)) + RecordBatch.lengthPrefixBytes
         guard count >= RecordBatch.headerBytes, count <= segment.size - position, header[16] == 2,
             batch.lastOffsetDelta >= 0,
@@ -88,7 +91,8 @@ struct SegmentIndex {
         return Location(position: position, baseOffset: batch.baseOffset)
     }
 
-    /// The last `wanted` entries for which `holds`, last first; it holds for a first part of them.
+    /// The last `wanted` entries that satisfy `holds`, last first; it must hold for a prefix of the
+    /// entries.
     private func lastEntries(
         _ wanted: Int,
         of kind: IndexKind,

@@ -20,7 +20,7 @@ package struct SegmentIndexBuilder: Sendable {
         self.bytesSinceEntry = bytesSinceEntry ?? intervalBytes
     }
 
-    /// Whether an index, which has 31 bits for an offset, can hold the batch's last.
+    /// Whether the batch's last offset fits into an index entry's 31 bits.
     package static func reaches(_ batch: RecordBatch, from segment: Segment) -> Bool {
         batch.lastOffset.rawValue - segment.baseOffset.rawValue <= Int64(Int32.max)
     }

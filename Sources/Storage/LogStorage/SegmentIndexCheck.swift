@@ -62,7 +62,7 @@ package struct SegmentIndexCheck {
         let index: StoredIndex
         var next = 0
 
-        /// Passes over the entries of batches before `offset`, as far as they ascend.
+        /// Skips the entries of batches before `offset`, as long as they ascend.
         init(_ index: StoredIndex, from offset: Offset) {
             self.index = index
             while next < index.count, index[next].offset < offset,
@@ -72,7 +72,8 @@ package struct SegmentIndexCheck {
             }
         }
 
-        /// An entry that does not match stays next for good, and so is left over at the end.
+        /// Advances past a matching entry; one that never matches remains next, and so is left over
+        /// at the end.
         mutating func match(_ offset: Offset, _ value: Int64) {
             guard next < index.count else { return }
             let entry = index[next]

@@ -1,15 +1,16 @@
 import KafkaProtocol
 
-/// The segments of a log, oldest first, each beginning where the last ended.
+/// The segments of a log, oldest first, each beginning where the previous one ends.
 ///
-/// Only its log changes it, on the partition's loop. Workers return edits instead of lists, so
-/// flushes, retention and rewrites can overlap without losing each other's changes.
+/// Only the owning log changes it, on the partition's loop. Workers return edits instead of lists,
+/// so flushes, retention and rewrites can overlap without losing each other's changes.
 struct SegmentManifest {
     enum Edit {
         /// New segments; the first may be the newest one, grown.
         case append([Segment])
-        /// Segments that cover the same offsets as `old`; some may be among those. Without `old`,
-        /// segments that end where the first begins.
+        /// Replaces `old` with segments for the same offsets, which may include some of `old`.
+        ///
+        /// If `old` is empty, the new segments end where the log's first segment begins.
         case replace(old: [Segment], new: [Segment])
         case dropPrefix(count: Int)
         /// The entry counts of a segment whose indexes were rebuilt.
@@ -17,7 +18,7 @@ struct SegmentManifest {
     }
 
     private(set) var segments: [Segment]
-    /// Files that the manifest does not name, and the last checkpoint may.
+    /// Files that the manifest no longer names, but the last checkpoint may.
     var retired: [SegmentFiles] = []
     /// Known damage of the segments, by offset.
     private(set) var damage: [SegmentDamage] = []
@@ -48,7 +49,9 @@ struct SegmentManifest {
 
     // MARK: Edits
 
-    /// - Returns: False if the segments that it concerns are gone; then nothing has changed.
+    /// Applies an edit.
+    ///
+    /// - Returns: False if the affected segments are gone; then nothing has changed.
     @discardableResult
     mutating func apply(_ edit: Edit) -> Bool {
         switch edit {
@@ -91,7 +94,8 @@ struct SegmentManifest {
         return true
     }
 
-    /// Retention may have dropped the first of `old` meanwhile: what replaces those goes too.
+    /// Replaces segments; if retention has dropped the first of `old` meanwhile, their replacements
+    /// are dropped too.
     private mutating func replace(_ old: [Segment], with new: [Segment]) -> Bool {
         guard let last = old.last, let end = place(of: last) else { return false }
         let range = max(0, end + 1 - old.count)..<end + 1
@@ -126,14 +130,16 @@ struct SegmentManifest {
 
     // MARK: Damage
 
-    /// The segment that a damage concerns; `nil` if it was dropped or replaced since it was read.
+    /// The segment that has the damage; `nil` if it was dropped or replaced since it was read.
     func segment(of found: SegmentDamage) -> Segment? {
         segment(reaching: found.offsets.lowerBound).flatMap {
             $0.files.logPath == found.path ? $0 : nil
         }
     }
 
-    /// - Returns: Whether it concerns a current segment, and was not known.
+    /// Records damage.
+    ///
+    /// - Returns: Whether the damage is new and in a current segment.
     mutating func record(_ found: SegmentDamage) -> Bool {
         guard let segment = segment(of: found) else { return false }
         let known = damage.filter { $0.path == found.path }

@@ -8,24 +8,26 @@ import Platform
 package struct SegmentReader {
     package enum Access: Sendable {
         case cached
-        /// Past the page cache: what is on the disk, without displacing what others read.
+        /// Bypasses the page cache, and so reads the disk's content without evicting other readers'
+        /// pages.
         case direct
     }
 
     private static let block = FileSystem.directAlignment
-    /// A greater length is rare, and is confirmed before memory is taken for it.
+    /// A greater length is rare, and is confirmed before memory is allocated for it.
     static let longestBatch = 16 << 20
-    /// A batch of this length is read by itself: a chunk's unused end would be copied twice.
+    /// A batch of at least this length is read by itself, since a chunk's unused end would be
+    /// copied twice.
     private static let longBatch = 32 << 10
 
     private var cursor: BatchCursor
     private let access: Access
     private var chunkBytes: Int
-    /// Beyond this position, at most a block is read before it is needed.
+    /// Beyond this position, the reader reads at most one block ahead.
     private var readAheadEnd = Int.max
     private var chunk = ByteSlice()
     private var chunkStart = 0
-    /// Batches that end before this offset are passed over.
+    /// Batches that end before this offset are skipped.
     private let first: Offset
 
     /// Begins with the first batch that ends at or after an offset.
@@ -72,7 +74,8 @@ package struct SegmentReader {
         while !cursor.isAtEnd {
             let header = try cursor.header(try bytes(RecordBatch.headerBytes))
             if header.nextOffset > first { return header }
-            // Only its CRC confirms its length, which could else lead to a batch inside a value.
+            // Check a skipped batch too: only its CRC confirms its length, and a wrong length could
+            // point to a batch inside a value.
             _ = try take(header)
         }
         return nil
@@ -87,7 +90,7 @@ package struct SegmentReader {
         return batch
     }
 
-    /// The next header tells a long batch from a flipped bit in the length.
+    /// Uses the next header to distinguish a long batch from a flipped bit in the length.
     private func confirmLength(_ header: BatchCursor.Header) throws {
         var after = self
         after.cursor.advance(over: header)
@@ -102,16 +105,16 @@ package struct SegmentReader {
 
     // MARK: Reading the file
 
-    /// Prepares for reading about so many bytes from ``position`` on, in chunks of a new size.
+    /// Prepares for reading about `count` bytes from ``position`` on, in chunks of a new size.
     mutating func expect(_ count: Int, chunkBytes: Int) {
         let wanted = min(count + RecordBatch.headerBytes, cursor.segment.size - position)
         readAheadEnd = position + wanted
         self.chunkBytes = chunkBytes
-        // What fits into one chunk comes as one.
+        // Drop a partial buffer, so that bytes that fit into one chunk are read as one.
         if wanted <= chunkBytes, !hasBuffered(wanted) { chunk = ByteSlice() }
     }
 
-    /// Whether so many bytes from ``position`` on were read already.
+    /// Whether `count` bytes from ``position`` on have already been read.
     private func hasBuffered(_ count: Int) -> Bool {
         position >= chunkStart && position + count <= chunkStart + chunk.count
     }
@@ -122,7 +125,7 @@ package struct SegmentReader {
             let expected = max(readAheadEnd - position, Self.block)
             let ahead = isAlone ? 0 : min(chunkBytes, expected)
             let (start, wanted) = extent(max(count + RecordBatch.headerBytes, ahead))
-            // Freed first, its memory comes back while the processor has it cached.
+            // Free the old chunk first, so that its memory is reused while it is in the CPU cache.
             chunk = ByteSlice()
             let storage = ByteStorage(
                 capacity: wanted,
@@ -135,7 +138,7 @@ package struct SegmentReader {
         return chunk[position - chunkStart..<position - chunkStart + count]
     }
 
-    /// What to read for `count` bytes from ``position`` on.
+    /// The file range to read for `count` bytes from ``position`` on.
     private func extent(_ count: Int) -> (start: Int, count: Int) {
         let end = position + min(count, cursor.segment.size - position)
         guard access == .direct else { return (position, end - position) }

@@ -1,7 +1,7 @@
 import Bytes
 import KafkaProtocol
 
-/// Reads a whole partition's segments, batch by batch; how internal topics are loaded.
+/// Reads all segments of a partition, batch by batch, to load an internal topic.
 package struct SegmentReplay: Sendable {
     let segments: [Segment]
     let epochs: LeaderEpochs
@@ -16,7 +16,7 @@ package struct SegmentReplay: Sendable {
         for segment in segments where segment.nextOffset > logStart {
             var reader = try SegmentReader(segment, from: logStart, epochs: epochs)
             while let batch = try reader.next() {
-                // A copy, or each batch that is kept would keep the reader's whole chunk.
+                // Copy, or each batch that is kept would retain the reader's whole chunk.
                 if !batch.isGap { try body(RecordBatch(committed: batch.bytes.copied())) }
             }
         }

@@ -3,15 +3,17 @@ import KafkaProtocol
 import Platform
 import Synchronization
 
-/// New segments that are to replace some of a log's, written beside them under a new generation.
+/// New segments that will replace some of a log's, written next to them under a new generation.
 ///
 /// It is used on the worker that writes the partition's files, one call at a time. The log begins
-/// it, and then finishes or cancels it. After an error it can only be cancelled, and has removed
-/// its files: on a disk that they have filled, no checkpoint could be written to retire them.
+/// it, and then finishes or cancels it. After an error it can only be cancelled. It has then
+/// already removed its files, because if they filled the disk, no checkpoint could be written to
+/// retire them.
 package final class SegmentRewrite: @unchecked Sendable {
-    // Unchecked: the loop touches it only between the worker's calls, but for the atomic flag.
+    // Unchecked: except for the atomic flag, the loop touches it only between the worker's calls.
 
-    /// The log was deleted or replaced by a snapshot, and its directory may be another's by now.
+    /// The log was deleted or replaced by a snapshot, and its directory may now belong to another
+    /// log.
     package struct Cancelled: Error {}
 
     /// Bytes written between two checks of the free space.
@@ -93,7 +95,7 @@ package final class SegmentRewrite: @unchecked Sendable {
             try skip(to: offsets.upperBound)
             try writer.seal()
             try writer.finish()
-            // Only a checkpoint lets the sources go.
+            // Keep space for a checkpoint, without which the sources cannot be removed.
             try writer.requireFreeSpace(0)
         }
         isFinished = true
@@ -114,7 +116,7 @@ package final class SegmentRewrite: @unchecked Sendable {
             source += 1
             writer.created = sources[source].created
         }
-        // It fails before it has taken the last free space from the write-ahead log and flushes.
+        // Fail before taking the last free space from the write-ahead log and flushes.
         uncheckedBytes += batch.bytes.count
         if uncheckedBytes >= Self.checkIntervalBytes {
             try writer.requireFreeSpace(uncheckedBytes + SegmentWriter.bufferBytes)

@@ -7,7 +7,7 @@ import Platform
 package struct DamagedRange: Sendable, Equatable {
     package let bytes: Range<Int>
     package let offsets: Range<Offset>
-    /// What is wrong with the first of them.
+    /// The defect of the first damaged batch.
     package let reason: String
 }
 
@@ -56,7 +56,7 @@ package final class SegmentSurvey: @unchecked Sendable {
         case damaged(reason: String)
     }
 
-    /// What background work reads in one step.
+    /// The bytes that background work reads in one step.
     package static let stepBytes = 1 << 20
 
     /// How far the end of a batch with a damaged header is looked for.
@@ -71,13 +71,14 @@ package final class SegmentSurvey: @unchecked Sendable {
     private var state = State.intact
     private var file: UncachedFile?
     private var index: StoredIndex?
-    /// Index entries before this one are of no more use.
+    /// Index entries before this one are not needed any more.
     private var nextEntry = 0
 
     /// `start` must come from an earlier survey of the same file.
     ///
-    /// With empty `epochs` none is checked. A segment whose end is not known has the largest next
-    /// offset; its last finding is then damage that covers the rest of the file, which may be empty.
+    /// With empty `epochs`, no epoch is checked. A segment whose end is unknown has the largest
+    /// next offset; its last finding is then damage that covers the rest of the file, which may be
+    /// empty.
     package init(_ segment: Segment, epochs: LeaderEpochs, from start: Boundary? = nil) {
         self.segment = segment
         self.epochs = epochs
@@ -179,7 +180,7 @@ package final class SegmentSurvey: @unchecked Sendable {
     private func check(at boundary: Boundary) throws(FileError) -> Check {
         guard let header = try header(at: boundary.position) else { return unreadable }
         var bounds = segment
-        // Where the last offset is not known, the file's end says nothing about it.
+        // If the last offset is unknown, the end of the file does not constrain it.
         if segment.nextOffset == Offset(.max) { bounds.size += 1 }
         var checks = BatchCursor(
             bounds,
@@ -233,13 +234,14 @@ package final class SegmentSurvey: @unchecked Sendable {
         // Zeros confirm no length, and in a reused file old bytes follow them.
         guard header.bytes.array.contains(where: { $0 != 0 }) else { return nil }
         let following = Offset(cursor.offset.rawValue &+ Int64(header.lastOffsetDelta) &+ 1)
-        // First, because a damaged length may point at a batch inside a value.
+        // Try the checksum first, because a damaged length may point at a batch inside a value.
         let lengths = try lengthsWithRightChecksum(header, followedBy: following)
         if let length = lengths.first {
             return lengths.count == 1 ? boundary(after: length, following) : nil
         }
         let length = Self.statedLength(of: header)
-        // The fields around the length are right, so no stray write has covered it.
+        // Trust the stated length only if the fields around it are right, which rules out a stray
+        // write.
         guard header.baseOffset == cursor.offset, header.bytes[16] == 2,
             epochs.admits(header.partitionLeaderEpoch, at: cursor.offset) || header.isGap,
             length >= RecordBatch.headerBytes,
@@ -283,7 +285,7 @@ package final class SegmentSurvey: @unchecked Sendable {
         return lengths
     }
 
-    /// Where the bytes next hold the offset, as a header would.
+    /// The next position at which the bytes contain the offset, as a header would.
     private static func position(of offset: Offset, in span: ByteSlice, from: Int) -> Int? {
         guard let start = span.start else { return nil }
         let lastByte = MemoryLayout<Int64>.size - 1
@@ -332,7 +334,8 @@ package final class SegmentSurvey: @unchecked Sendable {
 }
 
 extension LeaderEpochs {
-    /// Whether a batch with this offset may have this epoch; those below the log's start may have any.
+    /// Whether a batch with this offset may have this epoch; a batch below the log start may have
+    /// any.
     package func admits(_ found: LeaderEpoch, at offset: Offset) -> Bool {
         let expected = epoch(at: offset)
         return expected == found || expected == .none

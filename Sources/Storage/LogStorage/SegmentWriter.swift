@@ -6,7 +6,7 @@ import Platform
 ///
 /// Indexes can be rebuilt, so they are complete and synced only when their segment is sealed.
 final class SegmentWriter {
-    /// What a later writer needs to continue a segment without reading it.
+    /// The state that a later writer needs to continue a segment without reading it.
     struct SegmentEnd: Sendable {
         fileprivate let files: SegmentFiles
         fileprivate let size: Int
@@ -22,12 +22,12 @@ final class SegmentWriter {
         case directWrite(isBuffered: Bool)
     }
 
-    /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
+    /// The same size as the write-ahead log's writes, so that on a busy disk the two take turns.
     static let bufferBytes = 2 << 20
-    /// Left of the disk for checkpoints, so that retention can free space when nothing else can.
+    /// The disk space reserved for checkpoints, so that retention can free space on a full disk.
     private static let reserveBytes = 1 << 20
 
-    /// Milliseconds since 1970 that segments get as their time of creation.
+    /// The creation time for new segments, in milliseconds since 1970.
     var created: Int64
     /// The segments that are finished, oldest first; a continued one is the first.
     private(set) var segments: [Segment] = []
@@ -74,7 +74,7 @@ final class SegmentWriter {
         try seal()
     }
 
-    /// Takes a segment whose batches are durable already as the last; seals the current one.
+    /// Seals the current segment, and continues with a segment whose batches are already durable.
     func adopt(_ segment: Segment) throws(FileError) {
         try seal()
         record(segment)
@@ -85,7 +85,7 @@ final class SegmentWriter {
         segments.append(segment)
     }
 
-    /// Continues an existing segment, unless its file is missing or short: that is for a repair.
+    /// Continues an existing segment, unless its file is missing or short, which is left to repair.
     func resume(_ segment: Segment, at end: SegmentEnd?) throws(FileError) {
         let known = end.flatMap { $0.files === segment.files && $0.size == segment.size ? $0 : nil }
         let found: (any SegmentOutput)?
@@ -126,7 +126,8 @@ final class SegmentWriter {
             : segment.files.logForAppending(direct: true)
         var size = try log.size()
         guard size >= segment.size else { return nil }
-        // A start that found damage has left these bytes, which may be those of a reused file.
+        // A startup that found damage has left these bytes, which may be old bytes of a reused
+        // file.
         if size > AlignedOutput.padded(segment.size), segment.files.oldBytes == nil {
             size = segment.size
             try log.truncate(to: size)
@@ -150,7 +151,7 @@ final class SegmentWriter {
     private func output(beginning segment: SegmentFiles) throws(FileError) -> any SegmentOutput {
         let (files, path) = (directory.files, segment.logPath)
         let isReused = try spares?.take(for: segment) == true
-        // An attempt that failed may have left it, and it would hide this file's batches.
+        // A failed attempt may have left a size file, which would hide this file's batches.
         if !isReused, spares != nil, files.exists(segment.reusedSizePath) {
             try files.remove(segment.reusedSizePath)
         }
@@ -192,7 +193,8 @@ final class SegmentWriter {
         return segment
     }
 
-    /// Finishes the current segment for good, with nothing but batches; the next begins another.
+    /// Finishes the current segment, and truncates it to its batches; the next append begins a new
+    /// one.
     func seal() throws(FileError) {
         guard let current = open else { return }
         _ = try current.output.writeRest()
@@ -205,7 +207,7 @@ final class SegmentWriter {
         open = nil
     }
 
-    /// Writes what is left, and makes all batches durable as far as the scope does.
+    /// Writes the remaining bytes, and makes all batches as durable as the scope specifies.
     ///
     /// - Returns: The end of the last segment, if that is not sealed.
     @discardableResult
@@ -240,7 +242,7 @@ final class SegmentWriter {
         return end
     }
 
-    /// Fails unless so many bytes can be written without using the reserve for checkpoints.
+    /// Fails unless `bytes` can be written without using the reserve for checkpoints.
     func requireFreeSpace(_ bytes: Int) throws(FileError) {
         guard try directory.files.availableBytes(directory.path) >= bytes + Self.reserveBytes else {
             throw FileError(.noSpace, operation: "write segments in", path: directory.path)

@@ -41,11 +41,11 @@ extension CoverageMark {
 
 #if CHRONIK_PLANT
 extension PlantedMistake {
-    /// No batch is taken for one that was sent before.
+    /// No batch is recognized as a duplicate.
     package static let duplicateTaken = Self()
     /// A checkpoint has no producers.
     package static let producersForgotten = Self()
-    /// A checkpoint vouches for segments that are not synced.
+    /// A checkpoint names segments that are not synced.
     package static let checkpointBeforeSync = Self()
     /// A round of flushes renames its checkpoints without having synced the volume.
     package static let sharedSyncSkipped = Self()
@@ -53,9 +53,9 @@ extension PlantedMistake {
     package static let referenceBeforeSync = Self()
     /// A flush adopts the batch that is written ahead at its offset, whatever its leader epoch.
     package static let adoptedByOffset = Self()
-    /// A start treats the files that only references name as leftovers.
+    /// Startup treats the files that only references name as leftovers.
     package static let startDeletesReferenced = Self()
-    /// A flush writes batches that are in place again, and pads over those that follow them.
+    /// A flush rewrites batches that are in place, and pads over those that follow them.
     package static let flushPadsWrittenAhead = Self()
     /// A buffered write is left in the page cache.
     package static let bufferedNotSynced = Self()
@@ -63,7 +63,7 @@ extension PlantedMistake {
     package static let reusedNameNotSynced = Self()
     /// A flush that writes batches overlaps with direct writes, like one that only adopts.
     package static let flushOverlapsWrite = Self()
-    /// An index entry is believed without a look at the batch it names.
+    /// An index entry is trusted without checking the batch that it names.
     package static let indexEntryTrusted = Self()
     /// A snapshot keeps a prefix of a compacted log.
     package static let compactedPrefixKept = Self()
@@ -71,9 +71,9 @@ extension PlantedMistake {
     package static let retiredBeforeCheckpoint = Self()
     /// A log that came as a snapshot begins where the sender's does.
     package static let logStartGoesBack = Self()
-    /// A batch that is read from a segment is served without a look at its CRC.
+    /// A batch that is read from a segment is served without checking its CRC.
     package static let readNotChecked = Self()
-    /// The scrubber, and the survey before a repair, do not look at CRCs.
+    /// The scrubber, and the survey before a repair, do not check CRCs.
     package static let scrubberSkipsChecksum = Self()
     /// An index is rebuilt and not written.
     package static let rebuiltIndexNotWritten = Self()
@@ -81,9 +81,9 @@ extension PlantedMistake {
     package static let fetchSkips = Self()
     /// Tombstones are dropped without waiting for `delete.retention.ms`.
     package static let tombstoneDroppedEarly = Self()
-    /// A record beyond the end of a pass is taken for an older one of its key.
+    /// A record beyond the end of a pass is mistaken for an older record with its key.
     package static let newestRecordRemoved = Self()
-    /// A pass does not look at what earlier passes have cleaned.
+    /// A pass skips the segments that earlier passes have cleaned.
     package static let olderValueKept = Self()
     /// A checkpoint omits the aborted transactions.
     package static let abortsForgotten = Self()
@@ -95,7 +95,7 @@ extension PlantedMistake {
     package static let localDroppedBeforeUpload = Self()
     /// A replica that installs a snapshot keeps its own list of extents.
     package static let snapshotOmitsRemote = Self()
-    /// A block from the bucket is served without a look at its checksum.
+    /// A block from the bucket is served without checking its checksum.
     package static let remoteReadNotChecked = Self()
     /// The bucket counts as cleaned while it still has superseded and aborted records.
     package static let cleanedBeforeUpload = Self()

@@ -1,6 +1,6 @@
 import Bytes
 
-/// Where the parts of a log lie in the content of a snapshot.
+/// The positions of a log's parts in the content of a snapshot.
 ///
 /// Layout, integers most significant byte first:
 ///
@@ -8,13 +8,13 @@ import Bytes
 ///     version 2 only: the offset index of each segment that the checkpoint names, in its order
 ///     the batches of each segment
 ///
-/// A receiver that has a part of the log looks the offset where that ends up in the sender's index,
-/// and skips to there. In version 1, which release 0.1.0 reads, it skips whole segments only.
+/// A receiver that has a prefix of the log looks up that prefix's end offset in the sender's index,
+/// and skips to there. In version 1, which release 0.1.0 reads, it skips only whole segments.
 struct SnapshotLayout {
     static let prefixBytes = 10
     private static let magic: UInt32 = 0x4348_534e
 
-    /// Per segment.
+    /// The byte ranges per segment.
     private(set) var indexes: [Range<UInt64>] = []
     private(set) var batches: [Range<UInt64>] = []
     let byteCount: UInt64
@@ -42,7 +42,7 @@ struct SnapshotLayout {
         return out.finishContiguous()
     }
 
-    /// What the first ``prefixBytes`` say; `nil` if they do not begin a snapshot.
+    /// Decodes the first ``prefixBytes``; `nil` if they do not begin a snapshot.
     static func decode(prefix: ByteSlice) -> (format: LogFormat, headerBytes: Int)? {
         let version: UInt16 = prefix.loadBigEndian(at: 4)
         let count = Int(prefix.loadBigEndian(at: 6, as: UInt32.self))

@@ -1,9 +1,9 @@
 import Platform
 
-/// A file system that writes each file beside its place, under a staged name.
+/// A file system that writes each file next to its target, under a staged name.
 ///
-/// Existing files can be read through it, but not changed, and ``exists(_:)`` ignores them. The owner
-/// later renames the staged files.
+/// Existing files can be read through it, but not changed, and ``exists(_:)`` ignores them. The
+/// owner later renames the staged files.
 package final class StagedFiles: FileSystem, @unchecked Sendable {
     // Unchecked: used on one thread.
     private let base: FileSystem
@@ -16,7 +16,7 @@ package final class StagedFiles: FileSystem, @unchecked Sendable {
 
     package static func path(for target: String) -> String { target + ".repaired" }
 
-    /// The places of the files that were written, sorted.
+    /// The target paths of the files that were written, sorted.
     package var targets: [String] { staged.sorted() }
 
     /// Removes the staged files, as far as that is possible.
@@ -45,7 +45,7 @@ package final class StagedFiles: FileSystem, @unchecked Sendable {
 
     package override func createDirectory(_ path: String) throws(FileError) {
         try base.createDirectory(path)
-        // An attempt that was killed may have left it under a name that is not durable.
+        // A killed attempt may have left the directory under a name that is not durable.
         try base.syncName(of: path)
     }
 

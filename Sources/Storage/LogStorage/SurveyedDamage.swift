@@ -15,7 +15,8 @@ extension PartitionLog {
         segments.last { $0.files === segment.files }
     }
 
-    /// Takes what a whole survey has found; from now on reads can begin right behind each range.
+    /// Records the findings of a complete survey; reads can then begin right after each damaged
+    /// range.
     package func setSurveyed(_ ranges: [DamagedRange], of segment: Segment) {
         segment.files.resumePoints = ranges.map {
             SegmentIndex.Location(position: $0.bytes.upperBound, baseOffset: $0.offsets.upperBound)

@@ -1,13 +1,14 @@
 import Platform
 
-/// How what a writer has written becomes durable.
+/// How a writer's output becomes durable.
 enum SyncScope {
     /// Each file and directory is synced by itself, at once.
     case file
-    /// The same, but the syncs that end a flush wait until its round has written all partitions. On a
-    /// file system with a journal, the first of them then commits it for all.
+    /// Like `file`, but the syncs that end a flush wait until its round has written all partitions.
+    ///
+    /// On a file system with a journal, the first sync then commits the journal for all of them.
     case deferred(DeferredSyncs)
-    /// Nothing is synced until the owner of the volume syncs that, for many writers together.
+    /// Nothing is synced until the owner syncs the whole volume, for many writers together.
     case volume(any Volume)
 
     func sync(_ file: File) throws(FileError) {
@@ -32,7 +33,7 @@ enum SyncScope {
     }
 }
 
-/// What one partition of a round has yet to sync.
+/// The files and directories that one partition of a round has yet to sync.
 final class DeferredSyncs {
     fileprivate var files: [File] = []
     fileprivate var directories: [String] = []

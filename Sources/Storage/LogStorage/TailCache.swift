@@ -1,7 +1,7 @@
-/// The memory that the partitions of one event loop keep their newest batches in.
+/// The memory in which the partitions of one event loop keep their newest batches.
 ///
-/// A batch that is not yet in a segment stays; those that are leave oldest first when the budget
-/// is exceeded, so that a consumer a little behind is still served from memory.
+/// An unflushed batch always stays. Flushed batches are evicted, oldest first, only when the budget
+/// is exceeded, so that a slightly lagging consumer is still served from memory.
 package final class TailCache: @unchecked Sendable {
     // Unchecked: confined to the loop whose partitions use it.
     package let budget: Int
@@ -10,7 +10,7 @@ package final class TailCache: @unchecked Sendable {
     private var evictable: [(log: ObjectIdentifier, evict: () -> Int)] = []
     private var firstEvictable = 0
 
-    /// Flushes whose batches may still be here.
+    /// The number of flushes whose batches may still be cached.
     var evictableCount: Int { evictable.count - firstEvictable }
 
     package init(budget: Int) {
@@ -18,10 +18,10 @@ package final class TailCache: @unchecked Sendable {
         self.budget = budget
     }
 
-    /// Whether more is unflushed than should be: flush, and take in less.
+    /// Whether too many bytes are unflushed, so that the owner should flush and accept less.
     package var isOverBudget: Bool { isOverBudget(without: 0) }
 
-    /// The same once so many bytes are flushed.
+    /// Whether too many bytes would still be unflushed after `flushing` bytes are flushed.
     package func isOverBudget(without flushing: Int) -> Bool {
         unflushedBytes - flushing > budget / 2
     }
@@ -32,9 +32,9 @@ package final class TailCache: @unchecked Sendable {
         evictIfNeeded()
     }
 
-    /// Batches of a log have reached their segment; `evict` drops them and returns their size.
+    /// Records that batches of a log were flushed; `evict` drops them and returns their size.
     ///
-    /// Unless they are `wanted`, that is at once.
+    /// They are evicted at once unless they are `wanted`.
     func flushed(
         _ count: Int,
         of log: ObjectIdentifier,
@@ -47,10 +47,10 @@ package final class TailCache: @unchecked Sendable {
         evictIfNeeded()
     }
 
-    /// A log has dropped batches that are in segments, ahead of their turn.
+    /// Records that a log has dropped flushed batches before the cache evicted them.
     func evicted(_ count: Int) { bytes -= count }
 
-    /// A log is gone, with so much of it here.
+    /// Records that a log is gone, with the bytes that it had cached.
     func removed(_ log: ObjectIdentifier, bytes gone: Int, unflushed: Int) {
         bytes -= gone
         unflushedBytes -= unflushed
@@ -60,7 +60,8 @@ package final class TailCache: @unchecked Sendable {
     }
 
     private func evictIfNeeded() {
-        // Where rewrites evict the batches, the budget is never reached and would end no entry.
+        // Also limit the entry count: if rewrites evict the batches, the budget is never reached
+        // and no entry is removed.
         let mostEntries = budget / BatchWindow.overhead
         while firstEvictable < evictable.count, bytes > budget || evictableCount > mostEntries {
             bytes -= evictable[firstEvictable].evict()

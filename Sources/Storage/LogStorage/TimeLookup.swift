@@ -21,7 +21,7 @@ package struct TimeLookup: Sendable {
         package let timestamp: Int64
     }
 
-    /// Where to search on if this finds nothing; `nil` when no later batch can hold the record.
+    /// Where to continue if this search finds nothing; `nil` if no later batch can hold the record.
     package var continuation: Offset? { batch?.nextOffset }
 
     package var isEmpty: Bool { segments.isEmpty && batch == nil }
@@ -39,7 +39,7 @@ package struct TimeLookup: Sendable {
         return batch.flatMap { first(in: $0, decoder) }
     }
 
-    /// Begins behind the last batch that the time index knows to be too early.
+    /// A reader that begins after the last batch that the time index shows to be too early.
     private func reader(of segment: Segment) throws -> SegmentReader {
         if let entry = try SegmentIndex(segment: segment).entry(before: timestamp),
             entry.offset >= start

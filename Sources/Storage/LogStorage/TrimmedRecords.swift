@@ -18,7 +18,7 @@ package struct TrimmedRecords: Sendable, Equatable {
         return writer.finishContiguous()
     }
 
-    /// What cannot be read claims the least.
+    /// Decodes the mark; unreadable fields get the most cautious values.
     fileprivate static func decoded(_ bytes: ByteSlice) -> Self {
         var reader = ByteReader(bytes)
         let (start, time) = (try? reader.readInt64(), try? reader.readInt64())
@@ -38,10 +38,11 @@ extension PartitionLog {
         sections[.trimmed] = mark.encoded()
     }
 
-    /// The log has all that the cluster has.
+    /// Clears the mark, once the log has all records that the cluster has.
     package func unmarkTrimmed() { sections[.trimmed] = nil }
 
-    /// The start that a fetch reports; a link deletes up to it, so it is never one replica's own.
+    /// The log start that a fetch reports; a link deletes up to it, so it never reflects one
+    /// replica's own trimming.
     package func reportedStartOffset(includesHidden: Bool) -> Offset {
         let start = min(logStartOffset, trimmed?.clusterStart ?? logStartOffset)
         return includesHidden ? start : max(start, min(hidden.end, logEndOffset))

@@ -1,17 +1,17 @@
 import Bytes
 import Platform
 
-/// Reads what the disk holds now: by path and past the page cache, so that neither an open
-/// descriptor nor a cached page hides damage.
+/// Reads a file's current content on disk, by path and bypassing the page cache, so that neither an
+/// open descriptor nor a cached page hides damage.
 ///
-/// Bytes that are missing, or that the device cannot read, are a result and not an error.
+/// Missing or unreadable bytes give a `nil` result, not an error.
 struct UncachedFile {
     private static let block = FileSystem.directAlignment
     private static let readAheadBytes = 1 << 20
 
     /// `nil` when the file is missing or the device cannot open it.
     private let file: File?
-    /// The bytes that are both expected and present.
+    /// The number of bytes that are both expected and present.
     let size: Int
     private(set) var bytesRead = 0
     private var window = ByteSlice()

@@ -18,22 +18,23 @@ struct IndexTail: Sendable {
     var bytes = ByteSlice()
 }
 
-/// The index entries of a growing segment that wait in memory until enough have gathered.
+/// The index entries of a growing segment that wait in memory until enough have accumulated.
 ///
-/// Writing them with each flush would double the files that it writes. A checkpoint counts only the
-/// written entries, so a crash leaves a range of the segment without any. A search crosses such a range
-/// by reading it, which ``mostLogBytes`` bounds. The first entries after a start are written at once, so
-/// that two such ranges never join.
+/// Writing them with each flush would double the number of files that it writes. A checkpoint
+/// counts only the written entries, so a crash leaves a range of the segment without any. A search
+/// crosses such a range by reading it, which ``mostLogBytes`` bounds. The first entries after
+/// startup are written at once, so that two such ranges are never adjacent.
 struct UnwrittenIndexes: Sendable {
     private static let mostBytes = 32 << 10
-    /// Damage to a header costs all batches up to the next entry, so this is no more than a large batch.
+    /// Damage to a header loses all batches up to the next index entry, so this is no larger than a
+    /// large batch.
     private static let mostLogBytes = 1 << 20
 
     var offsets = IndexTail(written: .max)
     var timestamps = IndexTail(written: .max)
     /// The segment's size when this process last wrote entries; `nil` before.
     var indexedSize: Int?
-    /// Set for a stop: no entry waits any more.
+    /// Set when the node stops, so that no entry stays in memory.
     var writesAtOnce = false
 
     subscript(kind: IndexKind) -> IndexTail {
@@ -50,7 +51,8 @@ struct UnwrittenIndexes: Sendable {
 }
 
 extension Segment {
-    /// Where the entries are that this value counts; a flush may have added others since.
+    /// Splits the entries that this value counts into written and unwritten; a flush may have added
+    /// others since.
     func indexTail(_ kind: IndexKind) -> IndexTail {
         let count = kind == .offsets ? indexEntries : timeIndexEntries
         let tail = files.unwrittenIndexes[kind]
@@ -62,14 +64,15 @@ extension Segment {
 }
 
 extension SegmentIndexBuilder {
-    /// Puts the entries behind those that the segment had before; blocks.
+    /// Appends the entries to those that the segment had before; blocks.
     ///
-    /// `size` is the segment's with their batches. With a scope, all entries are written and synced.
+    /// `size` is the segment's size including their batches. With a scope, all entries are written
+    /// and synced.
     func store(after before: Segment, size: Int, syncing scope: SyncScope?) throws(FileError) {
         let files = before.files
         var unwritten = files.unwrittenIndexes
         for (kind, entries) in [(IndexKind.offsets, index), (.timestamps, timeIndex)] {
-            // This drops what a flush has added that then failed.
+            // This drops the entries that a failed flush has added.
             let tail = before.indexTail(kind)
             unwritten[kind] = IndexTail(
                 written: tail.written,
@@ -100,7 +103,7 @@ extension SegmentIndexBuilder {
 }
 
 extension PartitionLog {
-    /// Has the next flushes leave no index entry in memory, as a stop needs it.
+    /// Makes the next flushes leave no index entry in memory, as a shutdown requires.
     package func completeIndexes() {
         if segments.last?.files.writeIndexesAtOnce() == true { requireCheckpoint() }
     }

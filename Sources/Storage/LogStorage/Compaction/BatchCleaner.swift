@@ -2,25 +2,25 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// What a cleaning pass has done.
+/// The counts of one cleaning pass.
 package struct CleaningCounts: Sendable, Equatable {
     package var supersededRecords = 0
     package var droppedTombstones = 0
     package var abortedRecords = 0
     package var droppedMarkers = 0
-    /// Of the newly compacted part; they are kept.
+    /// The records without a key in the newly compacted part, which are kept.
     package var keylessRecords = 0
-    /// Of the newly compacted part; they are kept.
+    /// The unreadable batches in the newly compacted part, which are kept.
     package var unreadableBatches = 0
 }
 
 /// Decides, batch by batch, which records survive a pass.
 ///
-/// A record goes if the map knows a later one of its key, if it is a tombstone below `dropBefore`,
-/// or if it is aborted and below `upTo`. A marker goes below `dropBefore` once no record of its
-/// transaction is left. Everything else stays: records without a key, and batches that cannot be
-/// read. Such a batch may hold a value of any key, so no tombstone after it is dropped.
-/// Batches must come in the order of their offsets, first to ``map(_:in:)``.
+/// A record is removed if the map has a later record with its key, if it is a tombstone below
+/// `dropBefore`, or if it is aborted and below `upTo`. A marker below `dropBefore` is removed once
+/// no record of its transaction is left. Everything else stays, including records without a key and
+/// unreadable batches. An unreadable batch may hold a value for any key, so no tombstone after it
+/// is dropped. Batches must be passed in offset order, first to ``map(_:in:)``.
 final class BatchCleaner: @unchecked Sendable {
     // Unchecked: used by one step of its pass at a time.
     private let keys: KeyMap
@@ -29,12 +29,13 @@ final class BatchCleaner: @unchecked Sendable {
     private let upTo: Offset
     private var dropBefore: Offset
     private var aborted: AbortedBatches
-    /// As of the last batch given to ``changes(_:)``, which runs ahead of ``clean(_:)``.
+    /// The transactions as of the last batch given to ``changes(_:)``, which runs ahead of
+    /// ``clean(_:)``.
     private(set) var checked = TransactionTracker()
-    /// To be set to what ``checked`` was before the first batch of a rewrite.
+    /// The caller sets this to the value that ``checked`` had before the first batch of a rewrite.
     var cleaned = TransactionTracker()
     private(set) var counts = CleaningCounts()
-    /// Bytes of records looked at so far, uncompressed: the measure of processor time.
+    /// The uncompressed record bytes examined so far, which measure CPU time.
     private(set) var decodedBytes = 0
     /// Bytes of the batches that ``clean(_:)`` has returned.
     private(set) var keptBytes = 0
@@ -90,7 +91,7 @@ final class BatchCleaner: @unchecked Sendable {
         return isChanged
     }
 
-    /// What is left of the batch; `nil` if its offsets become a gap.
+    /// The remainder of the batch; `nil` if its offsets become a gap.
     func clean(_ batch: RecordBatch) -> RecordBatch? {
         guard let left = thin(batch), !left.isGap || isLastOfProducer(left) else { return nil }
         if holdsData(left) { cleaned.noteSurvivor(in: left) }
@@ -146,7 +147,7 @@ final class BatchCleaner: @unchecked Sendable {
         return !record.hasValue && record.offset < dropBefore ? .expiredTombstone : .kept
     }
 
-    /// The key of a control record is no key of the topic.
+    /// False for gaps and control batches; a control record's key is not a key of the topic.
     private func holdsData(_ batch: RecordBatch) -> Bool { !batch.isControl && !batch.isGap }
 
     private func recordsToClean(of batch: RecordBatch) -> BatchRecords? {
@@ -158,12 +159,13 @@ final class BatchCleaner: @unchecked Sendable {
 
     private func records(of batch: RecordBatch) -> BatchRecords? {
         let records = try? BatchRecords(batch, decoder: decoder)
-        // What a bad batch has cost is not known, and counts as the most.
+        // The cost of an unreadable batch is unknown, so it counts as the maximum.
         decodedBytes += records?.byteCount ?? RecordDecoder.maxRecordBytes
         return records
     }
 
-    /// Its header keeps the producer's sequence, should the checkpoint be rebuilt from segments.
+    /// Whether this is a producer's last batch, whose header keeps its sequence in case the
+    /// checkpoint is rebuilt from segments.
     private func isLastOfProducer(_ batch: RecordBatch) -> Bool {
         producers[batch.producerID]?.recent.last?.baseOffset == batch.baseOffset
     }

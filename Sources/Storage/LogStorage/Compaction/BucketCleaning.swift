@@ -23,7 +23,7 @@ package struct BucketCleaning: Sendable {
         self.maxBytes = maxBytes
     }
 
-    /// Ends with the batch that takes it to `maxBytes`; blocks.
+    /// Reads batches until they reach `maxBytes`; blocks.
     ///
     /// - Throws: ``SegmentDamage`` or `FileError`.
     package func read() throws -> ExtentReplacement? {
@@ -34,7 +34,7 @@ package struct BucketCleaning: Sendable {
 }
 
 extension PartitionLog {
-    /// Whether this replica has carried out a decision that the bucket has not.
+    /// Whether this replica has carried out a compaction that the bucket still lacks.
     package var canCleanBucket: Bool {
         let state = CompactionState(sections)
         return state.cleanedThrough >= state.upTo && remote.cleanedThrough < state.upTo

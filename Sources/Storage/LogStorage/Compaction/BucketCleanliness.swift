@@ -4,9 +4,9 @@ import KafkaProtocol
 import Platform
 #endif
 
-// For compaction the bucket is one more replica, and one that is never stale: every extent is clean
-// below `cleanEverywhere`. So no extent holds an older value of a dropped tombstone, or a record of
-// a forgotten aborted transaction (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
+// For compaction the bucket is one more replica, which is never stale: every extent is clean below
+// `cleanEverywhere`. So no extent holds an older value of a dropped tombstone, or a record of a
+// forgotten aborted transaction (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
 
 extension Sequence<RemoteExtent> {
     /// Below this offset, no record from `start` on is aborted or superseded by one below it.
@@ -25,14 +25,15 @@ extension Sequence<RemoteExtent> {
 }
 
 extension RemoteLog {
-    /// How far all extents are clean; unbounded if there are none.
+    /// The offset below which all extents are clean; unbounded if there are none.
     package var cleanedThrough: Offset { extents.cleanedThrough(from: start ?? .zero) }
 }
 
 extension PartitionLog {
     /// Applies a committed decision, as far as the bucket is clean.
     package func apply(_ decision: CompactionCommand, raftIndex: UInt64) {
-        // A checkpoint has both as of one entry; later extents would let the decision go further.
+        // A checkpoint has the compaction state and the extents as of the same entry. Replaying an
+        // earlier decision against later extents would let it go further.
         guard raftIndex > remote.raftIndex else { return }
         var (state, decision) = (CompactionState(sections), decision)
         decision.cleanEverywhere = min(decision.cleanEverywhere, remote.cleanedThrough)
@@ -40,21 +41,21 @@ extension PartitionLog {
         state.store(in: &sections)
     }
 
-    /// False for an upload that a decision has overtaken; it is not to be applied.
+    /// False for an upload that a compaction decision has overtaken, which must not be applied.
     package func isCleanEnough(_ upload: UploadCommand) -> Bool {
         let start = max(remote.start ?? .zero, upload.logStart)
         return upload.extents.cleanedThrough(from: start)
             >= CompactionState(sections).cleanEverywhere
     }
 
-    /// The ``RemoteExtent/cleanedThrough`` of what the log holds now from `base` on; `nil` if this
-    /// replica must clean before it uploads that.
+    /// The ``RemoteExtent/cleanedThrough`` of an upload from `base` on; `nil` if this replica must
+    /// clean before it uploads.
     package func cleanedThrough(ofUploadFrom base: Offset) -> Offset? {
         let state = CompactionState(sections)
         return state.isStale && base < state.cleanEverywhere ? nil : state.cleanedThrough
     }
 
-    /// The aborted transactions that go with the current extents.
+    /// The aborted transactions that match the current extents.
     ///
     /// The leader that uploaded them may have dropped markers that this replica still has.
     package var abortedInBucket: AbortedIndex {
@@ -63,13 +64,13 @@ extension PartitionLog {
         return aborted
     }
 
-    /// Whether some of the log's records are in the bucket alone.
+    /// Whether some of the log's records are only in the bucket.
     package var lacksPrefix: Bool { remote.isTiered && localStartOffset > logStartOffset }
 
     /// The sections of a log that is restored from the current extents, and has no segments yet.
     ///
-    /// `nil` once compaction has passed `stableEnd`: a value may be gone for a record that the
-    /// restored log lacks or aborts.
+    /// `nil` once compaction has passed `stableEnd`, because a value may have been superseded by a
+    /// record that the restored log lacks or aborts.
     func sections(restorableTo stableEnd: Offset) -> CheckpointSections? {
         guard sections[.compaction] != nil else { return sections }
         var (state, restored) = (CompactionState(sections), sections)

@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// What a cleaning pass needs of the node; called on the log's loop.
+/// The node's services for a cleaning pass; called on the log's loop.
 package protocol CleaningHost {
     /// Runs one bounded step where blocking is allowed; the step returns its bytes of I/O.
     ///
@@ -26,7 +26,8 @@ package struct CleaningInterrupted: Error {
 /// pass began with, where no older value is left. So the log is right after each rewrite, and a
 /// crash between two loses only work. Runs on the log's loop.
 package struct CleaningPass<Host: CleaningHost> {
-    /// Changed segments are rewritten together up to this size, or `segment.bytes` if that is more.
+    /// Changed segments are rewritten together up to this size, or `segment.bytes` if that is
+    /// larger.
     private static var groupBytes: Int { 64 << 20 }
     private static var groupSegments: Int { 1024 }
     /// Unchanged segments of this size, or of half `segment.bytes`, are not merged.
@@ -36,13 +37,13 @@ package struct CleaningPass<Host: CleaningHost> {
     private let host: Host
     private let began: CompactionState
     private let cleaner: BatchCleaner
-    /// Whether every transaction that begins below `upTo` had ended when the pass was made.
+    /// Whether every transaction that begins below `upTo` had ended when the pass was created.
     ///
-    /// After a restart, a decision can be ahead of the markers that are applied again.
+    /// After a restart, a decision can be ahead of the markers that are being replayed.
     private let isStable: Bool
-    /// Below this offset markers may go, so every batch must be checked.
+    /// Markers below this offset may be dropped, so every batch must be checked.
     private let markersDroppableBefore: Offset
-    /// Neighbours that change or are small, waiting to be rewritten together.
+    /// Adjacent segments that change or are small, and wait to be rewritten together.
     private var group: [Segment] = []
     private var groupChanges = false
     /// The transactions as of the group's first batch.
@@ -80,7 +81,7 @@ package struct CleaningPass<Host: CleaningHost> {
                 continue
             }
             #endif
-            // Retention may have been faster.
+            // Retention may have dropped the segment meanwhile.
             if segment.nextOffset > log.logStartOffset {
                 try await visit(segment)
             } else {
@@ -155,7 +156,7 @@ package struct CleaningPass<Host: CleaningHost> {
     private func mayJoinGroup(_ segment: Segment) -> Bool {
         guard let first = group.first else { return true }
         let configuration = log.configuration
-        // A segment expires with its newest record: merging must not keep old ones for ever.
+        // A segment expires with its newest record, so merging must not keep old records forever.
         let retention = configuration.retentionMilliseconds
         if retention >= 0, segment.created - first.created > retention / 4 { return false }
         let bytes = group.reduce(segment.size) { $0 + $1.size }
@@ -208,7 +209,7 @@ package struct CleaningPass<Host: CleaningHost> {
         await host.flush()
     }
 
-    /// Shows batches to `visit`, in steps, until it returns an offset.
+    /// Passes batches to `visit`, in steps, until it returns an offset.
     private func scan(
         _ segments: [Segment],
         from offset: Offset = .zero,
@@ -227,13 +228,13 @@ private final class SteppedScan: @unchecked Sendable {
     // Unchecked: used by one step at a time, and between steps by the loop that awaits them.
     enum Progress {
         case reading
-        /// With what the visitor returned, if it ended the scan.
+        /// Carries the visitor's result, if the visitor ended the scan.
         case ended(Offset?)
     }
 
-    /// A step ends after the batch that takes it past this, read or decompressed.
+    /// A step ends once it has read or decompressed this many bytes.
     ///
-    /// That is about a millisecond of a processor that an event loop may be waiting for.
+    /// That takes about a millisecond of a CPU that an event loop may be waiting for.
     private static let stepBytes = 256 << 10
 
     private var segments: ArraySlice<Segment>

@@ -1,13 +1,14 @@
 import KafkaProtocol
 
-/// While it lives, the leader decides no compaction beyond the stable end of a captured log.
+/// While this object exists, the leader decides no compaction beyond the stable end of a captured
+/// log.
 final class CompactionHold: Sendable {
     let stableEnd: Offset
 
     init(stableEnd: Offset) { self.stableEnd = stableEnd }
 }
 
-/// The captures of one partition that still exist; one that was given up may overlap with the next.
+/// The holds of one partition's existing captures; an abandoned capture may overlap with the next.
 package struct CompactionHolds {
     private struct Reference {
         weak var hold: CompactionHold?
@@ -17,7 +18,7 @@ package struct CompactionHolds {
 
     package init() {}
 
-    /// The highest `upTo` that leaves all of them restorable.
+    /// The highest `upTo` that leaves all captures restorable.
     package var limit: Offset { references.compactMap(\.hold?.stableEnd).min() ?? Offset(.max) }
 
     package mutating func add(_ capture: PartitionManifest.Capture) {

@@ -1,7 +1,8 @@
 import KafkaProtocol
 import Platform
 
-/// When a partition's leader asks for compaction: the topic's settings, applied to its segments.
+/// Decides when a partition's leader requests compaction, from the topic's settings and its
+/// segments.
 ///
 /// All times are in milliseconds.
 package struct CompactionPolicy: Sendable, Equatable {
@@ -71,7 +72,7 @@ package struct CompactionPolicy: Sendable, Equatable {
         return now - segment.created > segmentAge ? segment.created + segmentAge : now
     }
 
-    /// Below which offset tombstones have been kept for `delete.retention.ms`.
+    /// The offset below which tombstones have been kept for `delete.retention.ms`.
     package func dropBefore(state: CompactionState, now: Int64) -> Offset {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .tombstoneDroppedEarly { return state.cleanEverywhere }

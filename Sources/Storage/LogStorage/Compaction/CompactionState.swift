@@ -7,11 +7,11 @@ import KafkaProtocol
 package struct CompactionCommand: Sendable, Equatable, BinaryCodable {
     /// Below this offset only the last record of each key stays.
     package var upTo: Offset
-    /// Below this offset tombstones go.
+    /// Tombstones below this offset are dropped.
     package var dropBefore: Offset
-    /// How far every live replica had reported its log clean at `time`.
+    /// The offset below which every live replica had reported its log clean at `time`.
     package var cleanEverywhere: Offset
-    /// Milliseconds since 1970, by the leader's clock.
+    /// The time of the decision, in milliseconds since 1970 on the leader's clock.
     package var time: Int64
 
     package init(upTo: Offset, dropBefore: Offset, cleanEverywhere: Offset, time: Int64) {
@@ -30,10 +30,10 @@ package struct CompactionCommand: Sendable, Equatable, BinaryCodable {
     )
 }
 
-/// What a partition remembers of compaction: the decisions, and how far this replica has come.
+/// A partition's compaction state: the leader's decisions, and this replica's progress.
 ///
 /// `dropBefore <= cleanEverywhere <= upTo` and the horizons are replicated. The other properties
-/// describe the segments beside them, in a checkpoint as in a snapshot.
+/// describe the segments of the same checkpoint or snapshot.
 ///
 ///     version u8 = 1, up to i64, drop before i64, cleaned through i64,
 ///     tombstones dropped before i64, count u8, then per horizon: offset i64, time i64;
@@ -49,36 +49,39 @@ package struct CompactionState: Sendable, Equatable {
 
     package private(set) var upTo = Offset.zero
     package private(set) var dropBefore = Offset.zero
-    /// Those above ``dropBefore``, oldest first.
+    /// The horizons above ``dropBefore``, oldest first.
     package private(set) var horizons: [Horizon] = []
     /// No record of these segments is superseded by one below this offset.
     package var cleanedThrough = Offset.zero
     /// No tombstone at or above this offset was dropped from these segments.
     package var tombstonesDroppedBefore = Offset.zero
-    /// Segments have come from the bucket, whose tombstones may be older than that.
+    /// Whether segments came from the bucket, and so may have tombstones below
+    /// ``tombstonesDroppedBefore``.
     var mayHoldExpiredTombstones = false
 
     package init() {}
 
-    /// The state of a log; one that has none, or none that can be read, counts as never cleaned.
+    /// Reads a log's state; a missing or unreadable state counts as never cleaned.
     ///
-    /// The next command restores the decisions, since each repeats all of them.
+    /// The next command restores the decisions, since each command repeats all of them.
     package init(_ sections: CheckpointSections) {
         self = sections[.compaction].flatMap { try? Self(decoding: $0) } ?? Self()
     }
 
     package func store(in sections: inout CheckpointSections) { sections[.compaction] = encoded() }
 
-    /// Below this offset tombstones are gone or their time runs.
+    /// Below this offset tombstones are gone, or their retention time is running.
     package var cleanEverywhere: Offset { horizons.last?.offset ?? dropBefore }
 
-    /// Whether this replica may hold a value whose tombstone others drop before a reader gets to it.
+    /// Whether this replica may hold a value whose tombstone other replicas drop before a consumer
+    /// reads it.
     package var isStale: Bool { cleanedThrough < cleanEverywhere }
 
-    /// The tombstones that the next pass drops: only those whose older values are gone already.
+    /// The offset below which the next pass drops tombstones, whose older values must already be
+    /// gone.
     var droppableBefore: Offset { min(dropBefore, cleanedThrough) }
 
-    /// Whether the segments are not yet what the decisions ask for.
+    /// Whether the segments do not yet reflect the decisions.
     package var needsCleaning: Bool {
         cleanedThrough < upTo || tombstonesDroppedBefore < droppableBefore
             || mayHoldExpiredTombstones
@@ -99,7 +102,8 @@ package struct CompactionState: Sendable, Equatable {
         if horizons.count > Self.maxHorizons { removeClosestHorizon() }
     }
 
-    /// The tombstones of a removed horizon wait for the next one: they go later, never earlier.
+    /// Removes a horizon; its tombstones wait for the next horizon, so they are dropped later,
+    /// never earlier.
     private mutating func removeClosestHorizon() {
         let all = horizons
         func span(_ place: Int) -> Int64 { all[place + 1].time &- all[place - 1].time }

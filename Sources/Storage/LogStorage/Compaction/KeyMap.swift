@@ -4,16 +4,16 @@ import KafkaProtocol
 
 /// The newest offset of each key, within a fixed amount of memory.
 ///
-/// Keys are stored whole and compared by their bytes, so a hash collision costs time and never a
-/// key. Clients choose the keys, so the hash is seeded per process; when the map is full depends on
-/// the keys' lengths alone.
+/// Keys are stored whole and compared by their bytes, so a hash collision costs time but never
+/// loses a key. Clients choose the keys, so the hash is seeded per process. The point at which the
+/// map is full depends only on the keys' lengths.
 ///
 ///     arena  per key: offset i64, length u32, the key's bytes
-///     slot   the hash's low 32 bits, then the key's place in the arena plus one; 0 when free
+///     slot   the hash's low 32 bits, then the key's position in the arena plus one; 0 when free
 final class KeyMap {
     private static let entryHeaderBytes = 12
     private static let firstSlots = 16
-    /// Places in the arena have 32 bits.
+    /// Positions in the arena have 32 bits.
     private static let largestLimit = 1 << 31
 
     private let limit: Int

@@ -2,9 +2,9 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Makes segments of the newest extents that a log has in the bucket alone.
+/// Downloads the newest extents that a log has only in the bucket, and writes them as segments.
 ///
-/// It works backwards, so the segments never have a hole and a restart loses one run at most. Runs
+/// It works backwards, so the segments never have a hole and a restart loses at most one run. Runs
 /// on the log's loop.
 package struct PrefixDownload<Host: CleaningHost> {
     /// An extent has a batch that overlaps its neighbour's, which no leader uploads.
@@ -16,15 +16,16 @@ package struct PrefixDownload<Host: CleaningHost> {
         }
     }
 
-    /// A run ends with the extent that takes it to this size, or to `segment.bytes` if that is less.
+    /// A run ends once its extents reach this size, or `segment.bytes` if that is smaller.
     private static var runBytes: Int { 64 << 20 }
     private static var stepBytes: Int { 1 << 20 }
 
     private let log: PartitionLog
     private let host: Host
-    /// Clamped to the offsets that the log lacks.
+    /// The extents to download, clamped to the offsets that the log lacks.
     private var extents: [RemoteExtent] = []
-    /// As of `extents`, which may be replaced during the run.
+    /// The `dropBefore` at the time when `extents` were read, since they may be replaced during the
+    /// run.
     private let dropBefore: Offset
 
     package init(_ log: PartitionLog, host: Host) {
@@ -49,7 +50,7 @@ package struct PrefixDownload<Host: CleaningHost> {
         guard let first = extents.first, let end = extents.last?.offsets.upperBound else {
             throw CleaningInterrupted()
         }
-        // Makes the directory, and removes files that retention has dropped.
+        // The flush creates the directory, and removes files that retention has dropped.
         await host.flush()
         guard log.checkpoint.logEndOffset >= end else { throw CleaningInterrupted() }
         var batches = try await read(first)
@@ -93,7 +94,8 @@ package struct PrefixDownload<Host: CleaningHost> {
             while bytes < Self.stepBytes, let batch = rest.popFirst() {
                 let fits =
                     batch.baseOffset >= next && batch.nextOffset <= rewrite.offsets.upperBound
-                // The rewrite makes its own gaps; these may reach beyond their extent.
+                // The rewrite creates its own gaps, and the downloaded ones may reach beyond their
+                // extent.
                 if batch.isGap, !batch.hasProducer || !fits { continue }
                 guard fits else { throw OverlappingBatch(offset: batch.baseOffset) }
                 step.append(batch)
@@ -108,7 +110,7 @@ package struct PrefixDownload<Host: CleaningHost> {
         return next
     }
 
-    /// How clean the segments are once they begin with the extents.
+    /// The compaction state of the segments after the extents are prepended.
     private func stateWithPrefix(
         endingAt end: Offset
     ) throws(CleaningInterrupted) -> CompactionState {
@@ -118,7 +120,8 @@ package struct PrefixDownload<Host: CleaningHost> {
         guard log.lacksPrefix, log.localStartOffset == end, state.tombstonesDroppedBefore <= clean
         else { throw CleaningInterrupted() }
         state.cleanedThrough = min(max(state.cleanedThrough, end), clean, state.upTo)
-        // The leaders that uploaded them may have dropped any tombstone below it, or none.
+        // The leaders that uploaded the extents may have dropped any tombstone below this offset,
+        // or none.
         let dropped = min(dropBefore, end)
         state.tombstonesDroppedBefore = max(state.tombstonesDroppedBefore, dropped)
         if dropped > log.logStartOffset { state.mayHoldExpiredTombstones = true }

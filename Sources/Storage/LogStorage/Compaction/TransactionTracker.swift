@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// Tells the cleaner which batches are aborted; fastest for batches in the order of their offsets.
+/// Determines which batches are aborted; it is fastest for batches in offset order.
 struct AbortedBatches {
     /// Offsets per lookup in the index; it bounds the entries that are held.
     private static let windowOffsets: Int64 = 1 << 14
@@ -25,7 +25,7 @@ struct AbortedBatches {
     }
 }
 
-/// Follows a cleaned log from its start, to tell which markers still end a transaction with records.
+/// Follows a cleaned log from its start, to find the markers whose transactions still have records.
 struct TransactionTracker {
     /// The producers with a surviving transactional record since their last marker.
     private var withRecords: Set<Int64> = []

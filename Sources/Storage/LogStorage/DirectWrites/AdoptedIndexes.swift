@@ -13,7 +13,7 @@ struct AdoptedIndexes {
         before = segment
     }
 
-    /// `place` is the segment as it is with this batch as its last.
+    /// Adds a batch; `place` is the state of the segment with this batch as its last.
     mutating func add(_ batch: RecordBatch, endOf place: Segment) {
         let isIndexed = place.indexEntries > segment.indexEntries
         builder.add(batch, to: &segment, isIndexed: isIndexed)
@@ -29,7 +29,8 @@ struct AdoptedIndexes {
             try builder.store(after: before, size: segment.size, syncing: sealing ? scope : nil)
             if before.size == 0 { try scope.syncDirectory(directory.path, directory.files) }
         } catch {
-            // A full disk must adopt before retention can free it, and an index can be rebuilt.
+            // On a full disk, adoption must succeed before retention can free space, and an index
+            // can be rebuilt.
             guard error.reason == .noSpace else { throw error }
             segment.files.isIndexDamaged = true
         }

@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Where a batch lies in a segment: what the write-ahead log holds in place of its bytes.
+/// The location of a batch in a segment, which the write-ahead log holds in place of its bytes.
 ///
 /// Layout, integers most significant byte first:
 ///

@@ -7,13 +7,13 @@ import Platform
 /// It writes no checkpoint and no index: the batches join the log's ``WrittenAhead``. It is captured
 /// on the partition's loop, and performed on a worker.
 package struct DirectWrite: Sendable {
-    /// For so many milliseconds, ample free space is not checked again.
+    /// After ample free space was found, it is not checked again for this many milliseconds.
     private static let spaceCheckInterval: Int64 = 50
 
     private let directory: ClaimedDirectory
     private let home: SegmentDirectory
     private let batches: [RecordBatch]
-    /// The segment that they follow, and whether they must begin a new one.
+    /// The segment that the batches follow, and whether they must begin a new one.
     private let last: Segment?
     private let sealsLast: Bool
     private let end: SegmentWriter.SegmentEnd?
@@ -36,7 +36,7 @@ package struct DirectWrite: Sendable {
         (end, ampleSpaceAt) = (log.writers.end, log.writers.ampleSpaceAt)
         last = log.writtenAhead.lastSegment(or: newest)
         remains = log.writtenAhead.remains(newest: newest)
-        // A start would not know a rewritten segment that no checkpoint names yet.
+        // Startup would not recognize a rewritten segment that no checkpoint names yet.
         let isUnnamed =
             !log.hasWrittenAhead && newest?.files !== log.checkpoint.segments.last?.files
         sealsLast = isUnnamed || last.map(log.manifest.isSealed) == true
@@ -73,7 +73,8 @@ package struct DirectWrite: Sendable {
         return left >= 0
     }
 
-    /// The directory is made only once there is space for the batches.
+    /// The free space at the nearest existing parent, since the directory is created only once
+    /// there is space.
     private func availableBytes(_ path: String) throws(FileError) -> Int {
         do {
             return try home.files.availableBytes(path)
@@ -110,8 +111,9 @@ package struct DirectWrite: Sendable {
         } catch {
             CoverageMark.segmentNotWritten.hit()
             writer.abandon()
-            // No live batch lies beyond it. The write-ahead log may need the space, and after a failed
-            // sync the page cache holds bytes as clean that the disk does not have.
+            // Trim the segment, since no live batch lies beyond `last`. The write-ahead log may
+            // need the space, and after a failed sync the page cache marks bytes as clean that the
+            // disk does not have.
             if let last {
                 last.files.closeForAppending()
                 SegmentWriter.trim(last)
@@ -132,7 +134,7 @@ package struct DirectWrite: Sendable {
     }
 }
 
-/// What came of a direct write; give it back to the log it came from.
+/// The result of a direct write; pass it to the log that began the write.
 package struct DirectWriteResult: Sendable {
     let homePath: String
     var end: SegmentWriter.SegmentEnd?

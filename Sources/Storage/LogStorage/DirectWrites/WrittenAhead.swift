@@ -4,20 +4,20 @@ import Platform
 
 /// The batches that are durable in a log's segments beyond its checkpoint, committed or not.
 ///
-/// A ``DirectWrite`` adds them, and a flush adopts those that are committed. The write-ahead log may
-/// hold only a reference to one, so nothing may trim, pad, remove or rewrite a file that is named
-/// here. Only its log changes it, on the partition's loop.
+/// A ``DirectWrite`` adds them, and a flush adopts those that are committed. The write-ahead log
+/// may hold only a reference to such a batch, so nothing may trim, pad, remove or rewrite a file
+/// that is named here. Only the owning log changes this value, on the partition's loop.
 ///
-/// The batches of one file follow each other, from its start or from the end of the manifest's
-/// newest segment. After a restart, batches that the write-ahead log holds itself may be missing
-/// before a file.
+/// The batches of one file are contiguous, from its start or from the end of the manifest's newest
+/// segment. After a restart, batches that the write-ahead log holds itself may be missing before a
+/// file.
 struct WrittenAhead: Sendable {
     struct Batch: Sendable {
         let baseOffset: Offset
         let epoch: LeaderEpoch
         let byteCount: Int
         let checksum: UInt32
-        /// Its segment, as it is with this batch as its last.
+        /// The state of the batch's segment with this batch as its last.
         let segment: Segment
 
         init(_ batch: RecordBatch, endOf segment: Segment) {
@@ -36,9 +36,10 @@ struct WrittenAhead: Sendable {
         }
     }
 
-    /// What batches that were cut have left on the disk; the next writer removes it first.
+    /// The bytes that truncated batches have left on the disk; the next writer removes them first.
     struct Remains: Sendable {
-        /// Files without a live batch; they are not retired, for a new file may need such a name.
+        /// Files without a live batch; they are removed rather than retired, because a new file may
+        /// need the same name.
         let files: [SegmentFiles]
         /// The segment with the last live batch.
         let last: Segment?
@@ -47,7 +48,8 @@ struct WrittenAhead: Sendable {
         func remove(from home: SegmentDirectory) throws(FileError) {
             for dead in files { try dead.remove() }
             if !files.isEmpty { try home.files.syncDirectory(home.path) }
-            // A repair without a checkpoint would take what follows for committed.
+            // A repair without a checkpoint would mistake the following bytes for committed
+            // batches.
             if let last { SegmentWriter.trim(last) }
         }
     }
@@ -70,7 +72,8 @@ struct WrittenAhead: Sendable {
         place(of: batch).map { BatchLocation(of: batches[$0]) }
     }
 
-    /// Where the next batch goes: behind those here, or else behind the manifest's newest segment.
+    /// The segment that the next batch follows: the last one written ahead, or else the manifest's
+    /// newest.
     func lastSegment(or newest: Segment?) -> Segment? { batches.last?.segment ?? newest }
 
     func remains(newest: Segment?) -> Remains? {
@@ -88,7 +91,7 @@ struct WrittenAhead: Sendable {
             && (committed.count == batches.count || batches[committed.count].epoch >= term)
     }
 
-    /// Has the next writer cut what follows the last live batch.
+    /// Makes the next writer truncate the bytes after the last live batch.
     mutating func requireTrim() { deadFiles = deadFiles ?? [] }
 
     /// The batches that a direct write must add, oldest first; cuts those that they replace.
@@ -104,7 +107,8 @@ struct WrittenAhead: Sendable {
         newest: Segment?
     ) -> [RecordBatch]? {
         var (unapplied, unflushed) = (unapplied.makeIterator(), unflushed.makeIterator())
-        // Without the log's last batch, those that follow the committed ones would pass for dead.
+        // Without the Raft log's last batch, the batches after the committed ones would be mistaken
+        // for truncated ones.
         guard var batch = unapplied.next() else { return nil }
         var missing: [RecordBatch] = []
         var isApplied = false
@@ -125,9 +129,11 @@ struct WrittenAhead: Sendable {
         return missing.reversed()
     }
 
-    /// Returns ``FlushWork/places`` for the batches of a flush; cuts those that cannot commit.
+    /// Returns ``FlushWork/places`` for the batches of a flush, and cuts the batches that cannot
+    /// commit.
     ///
-    /// What is applied is durable in the write-ahead log, so no recovery reaches their references.
+    /// The applied entries are durable in the write-ahead log, so no recovery reaches the
+    /// references of the cut batches.
     mutating func planFlush(of committed: [RecordBatch], _ checkpoint: Checkpoint) -> [Segment?] {
         var head = 0
         var places: [Segment?] = []
@@ -155,7 +161,7 @@ struct WrittenAhead: Sendable {
                 cut(from: head, newest: checkpoint.segments.last)
             }
         }
-        // Otherwise a truncated tail would hold the segment of an idle partition for ever.
+        // Otherwise a truncated tail would hold the segment of an idle partition forever.
         if head < batches.count, batches[head].epoch < checkpoint.raftTerm {
             cut(from: head, newest: checkpoint.segments.last)
         }
@@ -175,20 +181,20 @@ struct WrittenAhead: Sendable {
         batches.removeSubrange(place...)
     }
 
-    // MARK: What workers have done
+    // MARK: Results from workers
 
     mutating func append(_ written: [Batch]) { batches += written }
 
     mutating func remainsRemoved() { deadFiles = nil }
 
-    /// The manifest has taken over the batches below an offset.
+    /// Removes the batches below `end`, which the manifest has adopted.
     mutating func adopted(before end: Offset) {
         let count = batches.firstPlace { $0.baseOffset >= end }
         if count > 0 { CoverageMark.writtenAheadAdopted.hit() }
         batches.removeFirst(count)
     }
 
-    /// These files are missing or short.
+    /// Forgets the batches of files that are missing or short.
     mutating func lose(_ lost: [SegmentFiles]) {
         for files in lost { batches.removeAll { $0.segment.files === files } }
     }

@@ -2,9 +2,10 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Reads batches that lie beyond the checkpoint, and returns none that is not checked; blocks.
+/// Reads and checks batches that lie beyond the checkpoint; blocks.
 ///
-/// No checkpoint describes them, so they are checked against a reference: their own, or the next.
+/// No checkpoint describes them, so each is checked against its own reference, or against the next
+/// one.
 struct WrittenAheadReader {
     private let path: String
     private let files: FileSystem

@@ -2,14 +2,14 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Finds at a start what direct writes have left, from the references in the write-ahead log.
+/// Recovers the batches of direct writes at startup, from the references in the write-ahead log.
 ///
-/// A reference is written only after its bytes are durable, so one that fails its check is damage
-/// and never a torn write. Each file is checked from the checkpoint's end through its last
-/// reference. The referenced batches are kept in memory, where they were before the node ended: a
-/// second read could find damage when the replica can no longer drop their entries.
+/// A reference is written only after its bytes are durable, so a batch that fails its check is
+/// damage and never a torn write. Each file is checked from the checkpoint's end through its last
+/// reference. The referenced batches are kept in memory, as they were before the node stopped,
+/// because a second read could find damage when the replica can no longer drop their entries.
 package struct WrittenAheadScan: Sendable {
-    /// The part of one file that has passed.
+    /// The part of one file that has passed its checks.
     private struct Run {
         let start: Segment
         var segment: Segment
@@ -24,7 +24,7 @@ package struct WrittenAheadScan: Sendable {
 
     let home: SegmentDirectory
     let checkpoint: Checkpoint
-    /// With the terms of their entries, in the order of those.
+    /// The references with the terms of their entries, in entry order.
     let references: [(BatchLocation, LeaderEpoch)]
     let cutsRest: Bool
     let indexIntervalBytes: Int
@@ -121,10 +121,10 @@ package struct WrittenAheadScan: Sendable {
         )
     }
 
-    /// Removes what follows a segment's last batch, unless that is only padding.
+    /// Truncates the bytes after a segment's last batch, unless they are only padding.
     ///
     /// Other records may be acknowledged at the offsets of a batch that was never referenced, and a
-    /// repair without a checkpoint would take that batch for them.
+    /// repair without a checkpoint would mistake that batch for them.
     private func cutRest(of segment: Segment) throws(FileError) {
         let path = segment.files.logPath
         var file = try UncachedFile(path, expectedSize: .max, home.files)
@@ -142,26 +142,28 @@ package struct WrittenAheadScan: Sendable {
     }
 }
 
-/// What a ``WrittenAheadScan`` has found; give it back to the log it came from.
+/// The result of a ``WrittenAheadScan``; pass it to the log that began the scan.
 package struct RecoveredWrittenAhead: Sendable {
-    /// The batches of the references, from the first up to one that is damaged.
+    /// The batches of the references, up to the first damaged one.
     package let payloads: [ByteSlice]
     let batches: [WrittenAhead.Batch]
     fileprivate let found: SegmentDamage?
 
     package var intactCount: Int { payloads.count }
 
-    /// What is wrong with the next reference.
+    /// A description of the damage at the next reference.
     package var damage: String? { found?.description }
 
-    /// The damage is a read that the device refused, which it may not do again.
+    /// Whether the damage is a read error of the device, which may be transient.
     package var isReadError: Bool { found?.isReadError ?? false }
 }
 
 extension PartitionLog {
-    /// Checks the references of the entries after the checkpoint, before ``leftovers`` are cleared.
+    /// Creates a scan that checks the references of the entries after the checkpoint, before
+    /// ``leftovers`` are cleared.
     ///
-    /// `cutsRest` removes the bytes that follow them, and is wrong if the checkpoint may be old.
+    /// `cutsRest` removes the bytes after the referenced batches, and must be false if the
+    /// checkpoint may be old.
     package func beginScan(
         of references: [(BatchLocation, LeaderEpoch)],
         cutsRest: Bool,

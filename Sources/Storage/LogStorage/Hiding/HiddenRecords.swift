@@ -1,13 +1,13 @@
 import Bytes
 import KafkaProtocol
 
-/// A change of what a partition hides; from feature level 4 on.
+/// A change to a partition's hidden records; from feature level 4 on.
 package enum HidingCommand: Sendable, Equatable, BinaryCodable {
     /// Moves the visible start to the end of `offsets`, which begin at the leader's visible start.
     case hide(act: Int64, offsets: Range<Offset>)
-    /// The acts are undone: their records return, and they hide nothing later.
+    /// The acts are undone: their records become visible, and their later commands are ignored.
     case reveal(acts: [Int64])
-    /// The acts are final: what they hide when this is applied is deleted.
+    /// The acts are final: the records that they hide when this is applied are deleted.
     case finalize(acts: [Int64])
 
     package static let layout = Layout<Self>(cases: [
@@ -23,9 +23,9 @@ package enum HidingCommand: Sendable, Equatable, BinaryCodable {
 
 /// The records of a partition that are deleted for clients, and kept while that can be undone.
 ///
-/// The same on every replica at the same Raft index, but for ``droppedBefore``. A checkpoint may hold
-/// it as of a later entry than its segments, so it ignores entries that it has applied before, and
-/// its offsets may lie beyond the log's end until the replay has caught up.
+/// The value is the same on every replica at the same Raft index, except for ``droppedBefore``. A
+/// checkpoint may hold it as of a later entry than its segments. So it ignores entries that it has
+/// already applied, and its offsets may lie beyond the log's end until the replay has caught up.
 package struct HiddenRecords: Sendable, Equatable {
     package struct Entry: Sendable, Equatable {
         package let act: Int64
@@ -33,32 +33,33 @@ package struct HiddenRecords: Sendable, Equatable {
         package fileprivate(set) var offsets: Range<Offset>
     }
 
-    /// With more entries the oldest becomes final; of more revealed acts the oldest is forgotten.
+    /// Beyond this many entries the oldest becomes final, and beyond this many revealed acts the
+    /// oldest is forgotten.
     package static let maxActs = 1_024
 
-    /// The last entry that changed it.
+    /// The last Raft entry that changed this value.
     private var raftIndex: UInt64 = 0
-    /// By ascending act.
+    /// The entries, by ascending act.
     package private(set) var entries: [Entry] = []
-    /// Ascending; a command of theirs may still be on its way from a leader with older metadata.
+    /// The undone acts, ascending; a leader with older metadata may still send a command for one.
     private var revealed: [Int64] = []
-    /// The end of what final acts have deleted.
+    /// The end of the records that final acts have deleted.
     package private(set) var deletedBefore = Offset.zero
-    /// The end of the hidden records that this replica has given up for lack of space.
+    /// The end of the hidden records that this replica has dropped for lack of space.
     package internal(set) var droppedBefore = Offset.zero
-    /// No client sees a lower offset; stored, because every produce and fetch asks.
+    /// No client sees a lower offset; it is stored, because every produce and fetch reads it.
     package private(set) var end = Offset.zero
 
     package init() {}
 
-    /// Where the records that clients see would begin if these acts were undone.
+    /// The first visible offset if these acts were undone.
     package func end(without acts: [Int64]) -> Offset {
         entries.reduce(deletedBefore) {
             acts.contains($1.act) ? $0 : max($0, $1.offsets.upperBound)
         }
     }
 
-    /// `logEnd` is the log's end at that entry.
+    /// Applies a committed command; `logEnd` is the log end at that entry.
     mutating func apply(_ command: HidingCommand, raftIndex index: UInt64, logEnd: Offset) {
         guard index > raftIndex else { return }
         raftIndex = index
@@ -93,7 +94,8 @@ package struct HiddenRecords: Sendable, Equatable {
         entries.removeAll { acts.contains($0.act) }
     }
 
-    /// The entries after `index` and the offsets from `logEnd` on are lost, and will be assigned again.
+    /// Rewinds after the entries after `index` and the offsets from `logEnd` on were lost; they
+    /// will be assigned again.
     mutating func rewind(to index: UInt64, logEnd: Offset) {
         raftIndex = min(raftIndex, index)
         for place in entries.indices {

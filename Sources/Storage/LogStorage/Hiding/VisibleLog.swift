@@ -2,8 +2,8 @@ import KafkaProtocol
 
 /// A log as clients see it: without its ``HiddenRecords``.
 ///
-/// Everything that stores or copies records goes by ``PartitionLog/logStartOffset``, and so carries
-/// the hidden ones like any other.
+/// All code that stores or copies records uses ``PartitionLog/logStartOffset``, and so treats
+/// hidden records like any other.
 extension PartitionLog {
     package var hidden: HiddenRecords { sections.hidden }
 
@@ -37,7 +37,8 @@ extension PartitionLog {
         estimatedBytes(of: min(localStartOffset, offset)..<offset)
     }
 
-    /// An estimate of the bytes of some records; those both here and in the bucket count once.
+    /// An estimate of the bytes of a range of offsets; records both on disk and in the bucket count
+    /// once.
     package func estimatedBytes(of offsets: Range<Offset>) -> Int {
         let local = offsets.clamped(to: localStartOffset..<Offset(.max))
         var bytes = max(
@@ -56,17 +57,18 @@ extension PartitionLog {
         return bytes
     }
 
-    /// Applies a committed command; the segments of final acts go at the next retention.
+    /// Applies a committed command; the next retention check drops the segments of final acts.
     package func apply(_ command: HidingCommand, raftIndex: UInt64) {
         sections.hidden.apply(command, raftIndex: raftIndex, logEnd: logEndOffset)
-        // Also where the section had the entry already: the checkpoint's start may be older.
+        // Do this even if the section already had the entry, because the checkpoint's log start may
+        // be older.
         guard case let end = sections.hidden.deletedBefore, end > .zero else { return }
         deleteRecords(before: min(end, logEndOffset), raftIndex: raftIndex)
     }
 
     /// Deletes records that an act keeps, on this replica alone, because its disk is full.
     ///
-    /// - Returns: Whether it has: a tiered log does only if a segment can then go.
+    /// - Returns: Whether it deleted them; a tiered log does so only if that frees a segment.
     package func dropKeptRecords(before offset: Offset) -> Bool {
         guard offset > logStartOffset, offset <= logEndOffset,
             !remote.isTiered || segments.first?.nextOffset ?? Offset(.max) <= offset
@@ -76,7 +78,7 @@ extension PartitionLog {
         return true
     }
 
-    /// Where retention by these limits, -1 for none, puts the visible start.
+    /// The visible start after retention with these limits, where -1 means no limit.
     package func visibleStart(
         retainingBytes bytes: Int64,
         milliseconds: Int64,
@@ -85,7 +87,7 @@ extension PartitionLog {
         retention.start(of: self, from: visibleStartOffset, limits(bytes, milliseconds), now: now)
     }
 
-    /// Where it would put it if nothing held it back (``holdRetention(_:)``).
+    /// The visible start that retention would choose without a hold (``holdRetention(_:)``).
     package func unheldStart(retainingBytes bytes: Int64, milliseconds: Int64, now: Int64) -> Offset
     {
         let limits = limits(bytes, milliseconds)

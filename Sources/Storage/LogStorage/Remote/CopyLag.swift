@@ -1,17 +1,18 @@
 import KafkaProtocol
 
 extension PartitionLog {
-    /// Where the records from `offset` on end whose delayed upload is due.
+    /// The end of the records from `offset` on whose delayed upload is due.
     ///
-    /// A segment is due once its newest record is `milliseconds` old, or `bytes` follow it; -1 is no
-    /// limit. What is in memory alone counts as a last segment, so an idle partition is uploaded whole.
+    /// A segment is due once its newest record is `milliseconds` old, or `bytes` follow it; -1 is
+    /// no limit. The unflushed batches count as a last segment, so an idle partition is uploaded
+    /// completely.
     package func endOfDueRecords(
         from offset: Offset,
         bytes: Int64,
         milliseconds: Int64,
         now: Int64
     ) -> Offset {
-        // A timestamp in the future would hold the upload back for any length of time.
+        // A timestamp in the future counts as old, or it could delay the upload indefinitely.
         func isOld(_ timestamp: Int64) -> Bool {
             milliseconds >= 0 && (timestamp > now || timestamp <= max(0, now) - milliseconds)
         }

@@ -32,7 +32,7 @@ struct ExtentFile: Sendable, Hashable {
         return out.finishContiguous()
     }
 
-    /// What the file holds, given the remote log of its checkpoint.
+    /// The extents in this file, given the remote log of its checkpoint.
     func extents(of remote: RemoteLog) -> ArraySlice<RemoteExtent> {
         remote.extents(from: base).prefix(count)
     }
@@ -60,7 +60,7 @@ struct ExtentFile: Sendable, Hashable {
 ///     count u32, per file: first offset i64, extents u32, CRC-32C u32; then the newest extents
 struct ExtentFiles: Sendable, Equatable {
     private(set) var files: [ExtentFile] = []
-    /// They follow those of the files, and would not fill another.
+    /// The extents after those in the files, which are too few to fill another file.
     private var newest: [RemoteExtent] = []
 
     /// Durably writes the runs that the files of `stored` lack, and blocks; `nil` for a short list.

@@ -13,7 +13,7 @@ package struct ExtentIndex: Sendable, Equatable {
     package struct Block: Sendable, Equatable {
         package let offsets: Range<Offset>
         package let maxTimestamp: Int64
-        /// Where it lies in the object.
+        /// The block's byte range in the object.
         package let range: Range<Int>
         package let checksum: UInt32
 
@@ -26,7 +26,7 @@ package struct ExtentIndex: Sendable, Equatable {
 
     static func byteCount(blocks: Int) -> Int { 12 + 24 * blocks }
 
-    /// Each begins where the last ended.
+    /// The blocks, each beginning where the previous one ends.
     package let blocks: [Block]
 
     /// `nil` unless the bytes are the index that `content` refers to.

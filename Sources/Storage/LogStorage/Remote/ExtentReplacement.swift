@@ -1,17 +1,17 @@
 import Bytes
 import KafkaProtocol
 
-/// Batches that are to take the place of what the bucket has for some offsets.
+/// Batches that replace the bucket's extents for some offsets.
 package struct ExtentReplacement: Sendable {
     /// The parts of the extents that it replaces; at least one.
     package let replaced: [RemoteExtent]
     private let batches: [RecordBatch]
     private let cleanedThrough: Offset
 
-    /// `nil` unless the batches, of which each begins where the last ended, hold the first offset of
-    /// `extents`.
+    /// `nil` unless the batches, which must be contiguous, hold the first offset of `extents`.
     ///
-    /// It copies them, since they may be small parts of large buffers; so it is made on a worker.
+    /// It copies the batches, since they may be small parts of large buffers, so create it on a
+    /// worker.
     package init?(of extents: [RemoteExtent], by batches: [RecordBatch], cleanedThrough: Offset) {
         guard let first = batches.first, let last = batches.last,
             let start = extents.first?.offsets.lowerBound,
@@ -37,7 +37,8 @@ package struct ExtentReplacement: Sendable {
                 == replaced.compactMap { $0.clamped(to: live) }
     }
 
-    /// The extent keeps the time of those it replaces: retention dates records by it.
+    /// Adds the new extent, with the upload time of those it replaces, since retention dates
+    /// records by it.
     package func add(to builder: inout ObjectBuilder) -> RemoteExtent {
         var extent = builder.add(batches, uploaded: replaced.reduce(.min) { max($0, $1.uploaded) })
         extent.offsets = offsets

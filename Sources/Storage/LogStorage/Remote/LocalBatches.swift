@@ -10,11 +10,11 @@ package struct LocalBatches: Sendable {
     private let start: Offset
     private let segments: [Segment]
     private let epochs: LeaderEpochs
-    /// They follow those that are read from the segments.
+    /// The batches that follow those in the segments.
     private let inMemory: [RecordBatch]
     private let memoryStart: Offset
 
-    /// Of the batches in memory it holds those that take it to `maxBytes`.
+    /// Captures the segments, and the batches in memory until they reach `maxBytes`.
     fileprivate init(_ log: PartitionLog, from offset: Offset, maxBytes: Int) {
         precondition(offset >= log.localStartOffset, "\(offset) below \(log.localStartOffset)")
         let memoryStart = max(offset, log.tail.firstOffset ?? log.logEndOffset)
@@ -48,7 +48,7 @@ package struct LocalBatches: Sendable {
         for batch in inMemory where !body(batch) { return }
     }
 
-    /// The batches up to the one that reaches `end`, or takes them to `maxBytes`; blocks.
+    /// Reads batches until they reach `end` or `maxBytes`; blocks.
     package func read(below end: Offset, maxBytes: Int) throws -> [RecordBatch] {
         var (found, left) = ([RecordBatch](), maxBytes)
         try forEach { batch in

@@ -9,7 +9,7 @@ package enum LogChange: Sendable {
     case hiding(HidingCommand)
     case uploaded(UploadCommand)
     case endTiering(logStart: Offset)
-    /// An empty log becomes that of a recovery point.
+    /// Restores an empty log from a recovery point.
     case restore(PartitionManifest)
     /// The entry of a ``FeatureCommand``.
     case feature(ByteSlice)

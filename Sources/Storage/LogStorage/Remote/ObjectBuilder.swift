@@ -8,7 +8,7 @@ package struct ObjectBuilder: Sendable {
     private let blockBytes: Int
     private var pieces = ByteRope()
 
-    /// A block ends with the batch that takes it to `blockBytes`.
+    /// A block ends once its batches reach `blockBytes`.
     package init(name: ObjectName, blockBytes: Int) {
         self.name = name
         self.blockBytes = blockBytes
@@ -16,7 +16,7 @@ package struct ObjectBuilder: Sendable {
 
     package var byteCount: Int { pieces.count }
 
-    /// Adds checked batches, at least one, of which each begins where the last ended.
+    /// Adds an extent of checked, contiguous batches; there must be at least one.
     package mutating func add(_ batches: [RecordBatch], uploaded: Int64) -> RemoteExtent {
         guard let first = batches.first, let last = batches.last else {
             preconditionFailure("an extent without batches")
@@ -69,7 +69,7 @@ package struct ObjectBuilder: Sendable {
     }
 }
 
-/// The bytes of an object with their checksum, taken before they are sent.
+/// The bytes of an object with their checksum, which is computed before they are sent.
 package struct ObjectBody: Sendable {
     package let bytes: ByteSlice
     package let checksum: UInt32

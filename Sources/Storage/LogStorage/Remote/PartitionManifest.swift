@@ -5,13 +5,14 @@ import KafkaProtocol
 import Platform
 #endif
 
-/// A partition as a recovery point has it: its state at one offset, and where its records are.
+/// A partition in a recovery point: its state at one offset, and the location of its records.
 package struct PartitionManifest: Sendable, Equatable {
     /// Offsets, epochs, producers, transactions, features and sections; no Raft index or `remote`.
     package private(set) var state = Checkpoint()
-    /// Exactly ``offsets``, without a break; offsets that were not uploaded have no content.
+    /// Extents that cover exactly ``offsets``; those of offsets that were not uploaded have no
+    /// content.
     package private(set) var extents: [RemoteExtent] = []
-    /// False if the partition did not upload, so that its records, or the newest, are not there.
+    /// False if the partition did not upload, so that all its records, or the newest, are missing.
     package let isComplete: Bool
 
     package var offsets: Range<Offset> { state.logStartOffset..<state.logEndOffset }
@@ -40,7 +41,7 @@ package struct PartitionManifest: Sendable, Equatable {
         package var end: Offset { state.logEndOffset }
     }
 
-    /// Joins a capture with what the same log has in the bucket now.
+    /// Combines a capture with the extents that the same log has in the bucket now.
     ///
     /// `nil` while an uploading log has records below the captured end that the bucket lacks, and
     /// once compaction has passed the capture, which ``CompactionHolds`` prevent.
@@ -71,7 +72,8 @@ package struct PartitionManifest: Sendable, Equatable {
         state.epochs.truncate(before: start)
     }
 
-    /// Keeps only what continues the offsets and epochs of a log that has no record in the bucket.
+    /// Keeps only the state that continues the offsets and epochs of a log that has no record in
+    /// the bucket.
     private mutating func forgetRecords() {
         state.forgottenThrough = state.producers.keys.reduce(state.forgottenThrough, max)
         state.producers = [:]
@@ -109,7 +111,7 @@ extension PartitionManifest: BinaryCodable {
     .version(1)
     .require(\.coversOffsets) { .invalidLength($0.state.logEndOffset.rawValue) }
 
-    /// Self-contained and without segments; it ends the bytes.
+    /// A self-contained checkpoint without segments, which extends to the end of the bytes.
     private static let checkpoint = Layout<Checkpoint>(minimumSize: 0) { state, writer in
         writer.write(state.encoded(.level2, isSelfContained: true))
     } read: { (reader) throws(MalformedBytes) in

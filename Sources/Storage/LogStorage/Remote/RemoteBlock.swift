@@ -33,7 +33,7 @@ package struct RemoteBlock: Sendable {
         self.bytes = bytes
     }
 
-    /// The same block, whose slices retain `owner`; that must keep the bytes alive.
+    /// The same block, whose slices retain `owner`, which must keep the bytes alive.
     package func owned(by owner: AnyObject) -> RemoteBlock {
         let slice = ByteSlice(owner: owner, start: bytes.start, count: bytes.count)
         return RemoteBlock(offsets: offsets, bytes: slice)
@@ -57,7 +57,8 @@ package struct RemoteBlock: Sendable {
         Batches(rest: range.isEmpty ? ByteSlice() : bytes, range: range)
     }
 
-    /// The first record within `range` with at least that timestamp; it decompresses, so on a worker.
+    /// The first record within `range` with at least that timestamp; it decompresses, so call it on
+    /// a worker.
     package func firstRecord(
         atOrAfter timestamp: Int64,
         in range: Range<Offset>,
@@ -72,7 +73,8 @@ package struct RemoteBlock: Sendable {
         return found
     }
 
-    /// The first record within `range` with the largest timestamp; it decompresses, so on a worker.
+    /// The first record within `range` with the largest timestamp; it decompresses, so call it on a
+    /// worker.
     package func newestRecord(
         in range: Range<Offset>,
         decoder: RecordDecoder = RecordDecoder()

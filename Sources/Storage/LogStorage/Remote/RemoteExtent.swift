@@ -19,13 +19,14 @@ package struct RemoteExtent: Sendable, Equatable {
         package var indexRange: Range<Int> { position..<position + indexBytes }
     }
 
-    /// The content may hold batches outside of these offsets, which do not count.
+    /// The extent's offsets; the content may also hold batches outside them, which are ignored.
     package var offsets: Range<Offset>
-    /// No record has a larger one.
+    /// An upper bound on the records' timestamps.
     package let maxTimestamp: Int64
-    /// Milliseconds since 1970, by the leader's clock; no record was written later.
+    /// The upload time, in milliseconds since 1970 on the leader's clock; no record was written
+    /// later.
     package let uploaded: Int64
-    /// How far the segments that it was read from were compacted.
+    /// The offset below which the source segments were compacted.
     package var cleanedThrough = Offset.zero
     /// `nil` for offsets whose records were not in the bucket when the cluster was restored.
     package let content: Content?
@@ -78,7 +79,7 @@ extension [RemoteExtent] {
         }
     }
 
-    /// - Throws: Unless each extent has offsets, and begins where the last ended.
+    /// - Throws: If an extent is empty, or does not begin where the previous one ends.
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         self = []
         for _ in 0..<(try reader.readUInt32()) {

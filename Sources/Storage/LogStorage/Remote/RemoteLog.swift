@@ -7,9 +7,9 @@ import KafkaProtocol
 package struct UploadCommand: Sendable, Equatable, BinaryCodable {
     /// The term in which the upload began.
     package var term: LeaderEpoch
-    /// The leader's; before a log is tiered, each replica applies retention by itself.
+    /// The leader's log start; before a log is tiered, each replica applies retention by itself.
     package var logStart: Offset
-    /// They continue the remote log, or replace what it has for their offsets.
+    /// The extents, which continue the remote log or replace its extents for their offsets.
     package var extents: [RemoteExtent]
 
     package init(term: LeaderEpoch, logStart: Offset, extents: [RemoteExtent]) {
@@ -26,21 +26,21 @@ package struct UploadCommand: Sendable, Equatable, BinaryCodable {
     )
 }
 
-/// What the bucket holds of a partition: the same on every replica at the same Raft index.
+/// A partition's extents in the bucket, which are the same on every replica at the same Raft index.
 ///
-/// A checkpoint may hold it as of a later entry than its segments, so it ignores entries that it has
-/// applied before.
+/// A checkpoint may hold this value as of a later entry than its segments, so it ignores entries
+/// that it has already applied.
 ///
 ///     version u8 = 1, Raft index u64, start i64 (-1: not tiered), extents
 package struct RemoteLog: Sendable, Equatable {
-    /// A leader uploads no more to a log that has so many: a snapshot lists them all.
+    /// A leader stops uploading at this many extents, because a snapshot lists them all.
     package static let maxExtents = 1 << 21
 
-    /// The last entry that changed it.
+    /// The last Raft entry that changed this value.
     package private(set) var raftIndex: UInt64 = 0
     /// The replicated start of the log; `nil` before the first upload, and after tiering has ended.
     package private(set) var start: Offset?
-    /// Without a gap from ``start`` on; the first may begin below it.
+    /// The extents, contiguous from ``start`` on; the first may begin below it.
     package private(set) var extents: [RemoteExtent] = []
     /// The sum over ``extents``.
     package private(set) var byteCount = 0
@@ -57,7 +57,7 @@ package struct RemoteLog: Sendable, Equatable {
         extents[extents.firstPlace { $0.offsets.upperBound > offset }...]
     }
 
-    /// Takes the extents if the entry's leader uploaded them, and they leave no gap.
+    /// Accepts the extents if the entry's leader uploaded them, and they leave no gap.
     mutating func apply(
         _ command: UploadCommand,
         raftIndex index: UInt64,
@@ -100,7 +100,7 @@ package struct RemoteLog: Sendable, Equatable {
         (start, raftIndex) = (first.offsets.lowerBound, index)
     }
 
-    /// The entries after `index` are lost, and others will take their places.
+    /// Rewinds after the entries after `index` were lost; other entries will reuse their indices.
     mutating func rewind(to index: UInt64) { raftIndex = min(raftIndex, index) }
 
     private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {
@@ -156,7 +156,7 @@ package struct RemoteLog: Sendable, Equatable {
 extension RemoteLog {
     /// Whether the bucket has these offsets exactly as they were produced.
     ///
-    /// Below a compaction's `upTo`, it and a replica may be cleaned differently.
+    /// Below a compaction's `upTo`, the bucket and a replica may be cleaned differently.
     package func hasOriginals(of offsets: Range<Offset>, _ compaction: CompactionState) -> Bool {
         guard let start, offsets.upperBound <= end else { return false }
         return max(start, offsets.lowerBound) >= compaction.upTo

@@ -6,7 +6,8 @@ package struct UploadPlan: Sendable, Equatable {
 
     /// The first offset that is neither in the bucket nor deleted.
     package let firstNew: Offset
-    /// Below `firstNew` if small extents are uploaded again, as one with the new batches.
+    /// The first offset to upload; below `firstNew` if small extents are uploaded again, merged
+    /// with the new batches.
     package private(set) var start: Offset
     package private(set) var estimatedBytes: Int
     package private(set) var absorbedExtents = 0
@@ -16,18 +17,18 @@ package struct UploadPlan: Sendable, Equatable {
         estimatedBytes = log.estimatedBytes(from: offset)
     }
 
-    /// The size up to which extents are merged, where an object has `objectBytes` left.
+    /// The size up to which extents are merged, if an object has `objectBytes` left.
     ///
-    /// A block per interval would reach the limit of extents within months. So a long list is worth
-    /// uploading more bytes twice.
+    /// One block per interval would reach the limit on extents within months. So for a long list it
+    /// pays to upload more bytes twice.
     package static func absorbedBytes(extents: Int, blockBytes: Int, objectBytes: Int) -> Int {
         extents < longList ? min(blockBytes, objectBytes) : objectBytes
     }
 
-    /// Takes in the newest extents like the carry of a binary counter, so that a slow partition has
-    /// a logarithmic number of them per `maxBytes`.
+    /// Merges the newest extents like the carry of a binary counter, so that a slow partition has a
+    /// logarithmic number of them per `maxBytes`.
     ///
-    /// Retention deletes whole extents, so one that would span more than `segment.ms` is left alone.
+    /// Retention deletes whole extents, so no merge creates one that spans more than `segment.ms`.
     package mutating func absorbExtents(of log: PartitionLog, maxBytes: Int, now: Int64) {
         guard log.damage.isEmpty else { return }
         // Below `upTo` the local batches may be cleaned, and differ from the uploaded ones.

@@ -10,7 +10,7 @@ package struct AbortedTransaction: Sendable, Equatable {
 
 /// A partition's aborted transactions, in the order of their markers.
 ///
-/// Full chunks never change, so each is written once, as a file beside the segments, and a
+/// Full chunks never change, so each is written once, as a file next to the segments, and a
 /// checkpoint holds only the entries after them (docs/decisions/0044).
 package struct AbortedIndex: Sendable, Equatable {
     /// Exactly ``AbortedIndex/chunkEntries`` entries.
@@ -108,7 +108,8 @@ package struct AbortedIndex: Sendable, Equatable {
         return entries[count - 1].markerOffset
     }
 
-    /// Compaction may have removed the markers below `offset`, and has removed their records.
+    /// Removes the transactions below `offset`, whose records compaction has removed, and possibly
+    /// their markers too.
     ///
     /// An entry without its marker would hide the producer's later transactions from a consumer.
     mutating func removeCompacted(before offset: Offset) {
@@ -117,9 +118,10 @@ package struct AbortedIndex: Sendable, Equatable {
 }
 
 extension RandomAccessCollection where Index == Int {
-    /// Binary search for the first element that `isReached` holds for, as it does for all after it.
+    /// Binary search for the first element that satisfies `isReached`, which must also hold for all
+    /// later elements.
     ///
-    /// Inlined: unspecialized, it allocates at every step.
+    /// It is inlined because, unspecialized, it allocates at every step.
     @inlinable @inline(__always)
     package func firstPlace(where isReached: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)

@@ -97,7 +97,7 @@ struct TransactionSection {
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 
-    /// Gives a checkpoint its transactions; `chunks` are the contents of ``files``.
+    /// Restores a checkpoint's transactions; `chunks` are the contents of ``files``.
     func restore(
         into checkpoint: inout Checkpoint,
         chunks: [AbortedIndex.Chunk]

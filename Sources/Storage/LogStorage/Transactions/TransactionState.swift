@@ -1,11 +1,11 @@
 import KafkaProtocol
 
-/// The open and the aborted transactions of a partition, as its committed batches give them.
+/// The open and the aborted transactions of a partition, according to its committed batches.
 package struct TransactionState: Sendable, Equatable {
     package struct Open: Sendable, Equatable {
         package let producerID: Int64
         package let firstOffset: Offset
-        /// Milliseconds since 1970 at which this replica got the first batch; for metrics only.
+        /// When this replica got the first batch, in milliseconds since 1970; for metrics only.
         package let since: Int64
     }
 
@@ -32,7 +32,8 @@ package struct TransactionState: Sendable, Equatable {
         open.append(transaction)
     }
 
-    /// A marker is committed; `start` is that of its producer's open transaction, if there is one.
+    /// Records a committed marker; `start` is the first offset of its producer's open transaction,
+    /// if there is one.
     mutating func end(_ marker: TransactionMarker, at offset: Offset, start: Offset?) {
         isUsed = true
         guard let start else { return }

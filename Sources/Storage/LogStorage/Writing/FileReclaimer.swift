@@ -1,12 +1,13 @@
 import Platform
 import Synchronization
 
-/// Frees the blocks of removed files on a thread of its own, in steps.
+/// Frees the blocks of removed files on its own thread, in steps.
 ///
-/// A file system frees them when the last descriptor is closed. That can take a second per GiB, for
-/// which no flush may wait, and one large discard holds up the disk's other requests.
+/// A file system frees them when the last descriptor is closed. That can take a second per GiB,
+/// which no flush may wait for, and one large discard delays the disk's other requests.
 final class FileReclaimer: Sendable {
-    /// Beyond this the caller frees its file itself, which slows the writers down.
+    /// With more pending files than this, the caller frees its file itself, which slows the writers
+    /// down.
     private static let mostFiles = 32
 
     private let worker: Worker
@@ -18,9 +19,9 @@ final class FileReclaimer: Sendable {
         self.stepBytes = stepBytes
     }
 
-    /// Takes the descriptor of a file whose name is removed.
+    /// Takes over the descriptor of an unlinked file.
     ///
-    /// One that `wasSent` is only closed: sockets may still refer to its cached pages.
+    /// A file that `wasSent` is only closed, because sockets may still refer to its cached pages.
     func free(_ file: File, wasSent: Bool = false) {
         guard let size = try? file.size(), size >= stepBytes else { return }
         let isTaken = pending.withLock { count in

@@ -1,7 +1,7 @@
 import KafkaProtocol
 import Platform
 
-/// What is writing a log's files.
+/// Tracks the flush and the direct write that are writing a log's files.
 ///
 /// A flush that only adopts touches no file that a direct write does, so the two may overlap. Any
 /// other flush runs alone.
@@ -10,7 +10,8 @@ struct LogWriters {
 
     private(set) var flush = Flush.idle
     private(set) var isWritingDirectly = false
-    /// Until an exclusive flush has succeeded, which writes again what a failed sync may have lost.
+    /// True from a failure until an exclusive flush succeeds, which rewrites the data that a failed
+    /// sync may have lost.
     private(set) var hasFailed = false
     private(set) var end: SegmentWriter.SegmentEnd?
     /// When a direct write last found ample free space, in milliseconds since 1970.
@@ -56,13 +57,14 @@ extension PartitionLog {
 
     package var isWritingDirectly: Bool { writers.isWritingDirectly }
 
-    /// Whether a flush is under way beside which direct writes go on.
+    /// Whether a flush is in progress that overlaps with direct writes.
     package var isAdopting: Bool { writers.flush == .adopting }
 
     /// Whether a new segment could need the name of a file that is yet to be removed.
     var hasRetiredNameAhead: Bool { manifest.retired.contains { $0.baseOffset >= flushedOffset } }
 
-    /// Meanwhile ``flushedOffset`` may lie beyond what a start would find.
+    /// Whether a write has failed, so that ``flushedOffset`` may lie beyond what a restart would
+    /// find.
     package var hasFailedWrite: Bool { writers.hasFailed }
 
     /// Whether a flush that began now would only adopt.

@@ -1,10 +1,12 @@
 import Bytes
 import Platform
 
-/// A file beside the newest segment that says how much of its reused log is surely new; blocks.
+/// A file next to the newest segment that records how much of its reused log file is certainly new;
+/// blocks.
 ///
 /// Only a repair without a checkpoint reads it. A torn write can leave a new base offset, which no
-/// CRC covers, in front of an old batch. The write-ahead log has or names all batches beyond this size.
+/// CRC covers, in front of an old batch. The write-ahead log has or references all batches beyond
+/// this size.
 ///
 /// Layout: the size as an i64, most significant byte first, and then its complement.
 enum ReusedSize {
@@ -30,10 +32,11 @@ enum ReusedSize {
         return size >= 0 && ~size == bytes.loadBigEndian(at: 8, as: Int64.self) ? Int(size) : nil
     }
 
-    /// Follows a durable checkpoint, before the write-ahead log releases what that covers.
+    /// Call it after a checkpoint is durable, and before the write-ahead log releases the entries
+    /// that it covers.
     static func update(_ segments: [Segment]) throws(FileError) {
         for sealed in segments.dropLast() where sealed.files.hasReusedSize {
-            // What stays is a leftover, which the next start removes.
+            // A file that remains is a leftover, which the next startup removes.
             try? sealed.files.directory.files.remove(sealed.files.reusedSizePath)
             sealed.files.hasReusedSize = false
         }

@@ -1,9 +1,10 @@
 import Platform
 import Synchronization
 
-/// What the logs of a node share to write and free segments; used from any thread.
+/// The state that a node's logs share for writing and freeing segments; used from any thread.
 package final class SegmentDisk: Sendable {
-    /// With less free space there are no spares, files are freed at once, and each write checks it.
+    /// Below this much free space there are no spares, files are freed at once, and each write
+    /// checks the free space.
     static let ampleBytes = 1 << 30
 
     package let spareBudget: SpareBudget

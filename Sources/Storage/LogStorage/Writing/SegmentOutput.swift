@@ -2,14 +2,15 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Takes bytes to the end of a segment's file; blocks.
+/// Appends bytes to a segment's file; blocks.
 protocol SegmentOutput: AnyObject {
     var file: File { get }
     var mode: SegmentWriteMode { get }
 
     func append(_ bytes: ByteSlice) throws(FileError)
 
-    /// Writes what is left; returns the bytes of the unfinished last block, if it has them.
+    /// Writes the remaining bytes; returns those of the unfinished last block, if the output keeps
+    /// them.
     func writeRest() throws(FileError) -> [UInt8]?
 
     func sync(_ scope: SyncScope) throws(FileError)
@@ -51,10 +52,10 @@ final class BufferedOutput: SegmentOutput {
     }
 }
 
-/// Writes past the page cache, from a buffer that is aligned for it.
+/// Writes from an aligned buffer, bypassing the page cache.
 ///
-/// The last block is padded with zeros, and written again with what follows. Before old bytes there
-/// are at least as many zeros as a batch's header has bytes, where every walk over the batches ends.
+/// The last block is padded with zeros, and rewritten with the next bytes. Any old bytes are
+/// preceded by at least a batch header's length of zeros, at which every scan of the batches ends.
 final class AlignedOutput: SegmentOutput {
     private static let block = FileSystem.directAlignment
 
@@ -66,7 +67,7 @@ final class AlignedOutput: SegmentOutput {
     private let pacer: FlushPacer?
     private let writeBytes: Int
     private var filled: Int
-    /// Where the buffer's first byte belongs in the file; a multiple of the block.
+    /// The file position of the buffer's first byte; a multiple of the block size.
     private var bufferPosition: Int
 
     init(

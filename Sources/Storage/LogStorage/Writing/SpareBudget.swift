@@ -1,7 +1,7 @@
 import Platform
 import Synchronization
 
-/// Bounds the disk space and the time that the bytes of a node's dropped segments take.
+/// Limits how much disk space the bytes of a node's dropped segments take, and for how long.
 package final class SpareBudget: Sendable {
     /// One file's share, from the drop of its segment until its old bytes are gone.
     final class Reservation: Sendable {
@@ -19,7 +19,7 @@ package final class SpareBudget: Sendable {
 
         private var age: Int64 { budget.clock.monotonicNanoseconds - since }
 
-        /// Whether a segment that begins now has the time to overwrite the file.
+        /// Whether a segment that begins now has enough time to overwrite the file.
         var isFresh: Bool { age < budget.settings.spareLifetime / 2 && !budget.isShort }
 
         var isExpired: Bool { age >= budget.settings.spareLifetime || budget.isShort }
@@ -41,14 +41,15 @@ package final class SpareBudget: Sendable {
 
     package var reservedBytes: Int { state.withLock { $0.reserved } }
 
-    /// All reservations end while they exceed a quarter of the free space.
+    /// Whether space is short, which expires all reservations; they may take at most a quarter of
+    /// the free space.
     private var isShort: Bool {
         state.withLock { $0.free < max(SegmentDisk.ampleBytes, 4 * $0.reserved) }
     }
 
     package func observe(freeBytes: Int) { state.withLock { $0.free = freeBytes } }
 
-    /// `nil` beyond the limit, or an eighth of the free space.
+    /// Reserves space; `nil` if the total would exceed the limit, or an eighth of the free space.
     func reserve(_ bytes: Int) -> Reservation? {
         let isGranted = state.withLock { state in
             guard state.reserved + bytes <= min(settings.mostSpareBytes, state.free / 8) else {

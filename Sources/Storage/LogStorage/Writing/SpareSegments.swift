@@ -5,9 +5,9 @@ import Synchronization
 
 /// The files of one log's dropped segments, which its next segments overwrite; blocks.
 ///
-/// A spare never leaves its log's directory. So its batches have lower offsets than any that a reader
-/// of the new segment accepts, it goes with its topic, and a start removes it like any `.tmp` file
-/// (docs/decisions/0077-the-disk-decides-how-segments-are-written.md).
+/// A spare never leaves its log's directory. So its batches have lower offsets than any that a
+/// reader of the new segment accepts, it is deleted with its topic, and startup removes it like any
+/// `.tmp` file (docs/decisions/0077-the-disk-decides-how-segments-are-written.md).
 final class SpareSegments: Sendable {
     private struct Spare {
         let path: String
@@ -68,7 +68,7 @@ final class SpareSegments: Sendable {
         guard let spare = spares.withLock({ $0.popLast() }) else { return false }
         var isTaken = false
         defer { if !isTaken { remove(spare) } }
-        // No reader knows a spare's name, so none comes after this check.
+        // No reader knows a spare's name, so none can open it after this check.
         guard spare.reservation.isFresh,
             FileSystem.parent(of: spare.path) == segment.directory.path,
             let file = try? files.open(spare.path, .readWrite, direct: true),
@@ -90,7 +90,8 @@ final class SpareSegments: Sendable {
         return true
     }
 
-    /// Takes out the spares that are too old, or all, without blocking; returns their removal.
+    /// Removes the expired spares, or all, from the list without blocking; returns the work that
+    /// deletes them.
     fileprivate func expire(all: Bool) -> (@Sendable () -> Void)? {
         let expired = spares.withLock { spares -> [Spare] in
             let old = Array(spares.prefix { all || !$0.reservation.isFresh })
@@ -102,7 +103,7 @@ final class SpareSegments: Sendable {
         return { [self] in for spare in expired { remove(spare) } }
     }
 
-    /// What stays is a leftover, which the next start removes.
+    /// Deletes a spare; a file that remains is a leftover, which the next startup removes.
     private func remove(_ spare: Spare) {
         let file = try? files.open(spare.path, .readWrite)
         try? files.remove(spare.path)
@@ -111,13 +112,14 @@ final class SpareSegments: Sendable {
 }
 
 extension PartitionLog {
-    /// Whether bytes of dropped segments are in spare files, or behind the last batch.
+    /// Whether bytes of dropped segments are in spare files, or after the last batch.
     package var hasSpares: Bool {
         directory.spares?.isEmpty == false
             || writtenAhead.lastSegment(or: segments.last)?.files.oldBytes != nil
     }
 
-    /// Work that removes expired spares, or all, and such old bytes behind the last batch.
+    /// Returns work that removes the expired spares, or all, and likewise the old bytes after the
+    /// last batch.
     ///
     /// It must run on the worker before any flush or direct write that is begun later.
     package func releaseSpares(all: Bool) -> [@Sendable () -> Void] {

@@ -1,9 +1,9 @@
 /// Finds the fastest ``SegmentWriteMode`` from the times of a node's direct writes.
 ///
-/// A cycle begins with four trials, of the two ways to append in turn, and gives its other 94 % to the
-/// faster one. All partitions change together, because concurrent writes slow each other down.
+/// A cycle begins with four trials, two for each way to append, and uses the faster way for the
+/// other 94 %. All partitions switch together, because concurrent writes slow each other down.
 struct WriteModeChooser {
-    /// Sums in which older writes weigh less and less.
+    /// Exponentially weighted sums, in which older writes count less.
     private struct Cost {
         var bytes = 0.0
         var nanoseconds = 0.0
@@ -19,9 +19,9 @@ struct WriteModeChooser {
     private static let trials: [SegmentWriteMode] = [
         .unbuffered, .buffered, .buffered, .unbuffered,
     ]
-    /// In lengths of a trial.
+    /// The length of a cycle, in trials.
     private static let cycleLength = 64
-    /// After so many cycles reuse is measured anew.
+    /// Reuse is measured again after this many cycles.
     private static let reuseCycles = 16
     /// The page cache takes memory and processor time, so it must be clearly faster.
     private static let bufferedHandicap = 1.05
