@@ -124,7 +124,7 @@ let package = Package(
         module("KafkaProtocol", in: .kafka, ["Platform", "Compression"]),
         module("Cryptography", in: .security, ["Platform", "COpenSSL"]),
         module("JSONParsing", in: .base, ["Platform", "CJansson"]),
-        module("ServerDefaults", in: .kafka),
+        module("ServerDefaults", in: .kafka, ["Security"]),
         module("Patterns", in: .base, ["CRE2"]),
         module("ProtobufWire", in: .base, ["Bytes"]),
         module("Schemas", in: .kafka, ["JSONParsing", "Patterns", "ProtobufWire", "CProtobuf"]),

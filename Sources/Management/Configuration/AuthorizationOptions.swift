@@ -1,11 +1,13 @@
 import Platform
 import Security
+import ServerDefaults
 
-/// The settings of ACLs.
-package struct AuthorizationOptions: Sendable {
-    package var isEnabled = false
-    package var superUsers: [Principal]?
-    package var allowsEveryoneWithoutAcls = false
+extension AuthorizationOptions {
+    /// `nil` in place of the empty list, because `super.users` has no default to show.
+    private var listedSuperUsers: [Principal]? {
+        get { superUsers.isEmpty ? nil : superUsers }
+        set { superUsers = newValue ?? [] }
+    }
 
     static let settings = SettingGroup(
         heading: "Authorization",
@@ -18,7 +20,7 @@ package struct AuthorizationOptions: Sendable {
             ),
             Setting(
                 "super.users",
-                optional: \.authorization.superUsers,
+                optional: \.authorization.listedSuperUsers,
                 principals,
                 "Principals that may do everything, whatever the ACLs say."
             ),
@@ -40,13 +42,11 @@ package struct AuthorizationOptions: Sendable {
             let principals = items.compactMap(Principal.init(_:))
             return principals.count == items.count && !items.isEmpty ? principals : nil
         },
-        text: { $0.map(\.description).joined(separator: ";") },
-        plain: { $0.map(\.description).joined(separator: ";") }
+        text: { $0.map(\.description).joined(separator: ";") }
     )
 
-    /// Settings that have no effect, or another than they seem to.
+    /// Warnings about super users that have no effect.
     var warnings: [String] {
-        let superUsers = superUsers ?? []
         guard isEnabled else {
             return superUsers.isEmpty
                 ? []

@@ -1,6 +1,7 @@
 import Arguments
 import Platform
 import S3
+import ServerDefaults
 
 /// Turns arguments and environment into what the server is to do.
 package struct CommandLineParser {

@@ -1,4 +1,5 @@
 import Platform
+import ServerDefaults
 
 extension ServerSettings {
     static let compaction = SettingGroup(
@@ -46,7 +47,7 @@ extension ServerSettings {
 
 extension ServerConfiguration {
     /// `log.cleaner.dedupe.buffer.size`, or its default.
-    package var keyMapBytes: Int { cleanerDedupeBytes ?? min(128 << 20, memoryBytes / 8) }
+    package var keyMapBytes: Int { cleanerDedupeBytes ?? min(128 << 20, broker.memoryBytes / 8) }
 }
 
 extension ValueType<Double> {
@@ -54,8 +55,7 @@ extension ValueType<Double> {
         placeholder: "RATIO",
         allowed: "a number from 0 to 1",
         parse: { Double($0).flatMap { (0...1).contains($0) ? $0 : nil } },
-        text: { "\($0)" },
-        plain: { "\($0)" }
+        text: { "\($0)" }
     )
 }
 
@@ -72,7 +72,6 @@ extension ValueType<String> {
             return policies.joined(separator: ",")
         },
         text: { $0 },
-        plain: { $0 },
         form: .list
     )
 }

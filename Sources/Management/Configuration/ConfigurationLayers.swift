@@ -1,4 +1,5 @@
 import Platform
+import ServerDefaults
 
 /// Lays file, environment and command line over the defaults, and gathers all that is wrong.
 ///
@@ -57,7 +58,9 @@ struct ConfigurationLayers {
         bitnami = readsVariables ? BitnamiImage(machine: machine) : nil
         kafkaOnly.used.formUnion(providers.usedKeys)
         errors = kafkaOnly.errors
-        configuration.memoryBytes = ServerConfiguration.defaultMemory(under: machine.memoryLimit)
+        configuration.broker.memoryBytes = ServerConfiguration.defaultMemory(
+            under: machine.memoryLimit
+        )
         apply(defaults) { [sources] in !ImageLayout.isReplaced($0, by: sources) }
         for source in sources { apply(source) { _ in true } }
         if image != nil { fill(from: BitnamiImage(machine: machine).jaasFile) }
@@ -291,11 +294,11 @@ struct ConfigurationLayers {
                     + "wal.total.bytes, which is \(ByteSize.text(it.walTotalBytes))"
             )
         }
-        if it.groupMinSessionTimeoutMilliseconds > it.groupMaxSessionTimeoutMilliseconds {
+        if it.groups.minSessionTimeout > it.groups.maxSessionTimeout {
             errors.append(
-                "group.min.session.timeout.ms is \(it.groupMinSessionTimeoutMilliseconds); expected "
+                "group.min.session.timeout.ms is \(it.groups.minSessionTimeout); expected "
                     + "at most group.max.session.timeout.ms, which is "
-                    + "\(it.groupMaxSessionTimeoutMilliseconds)"
+                    + "\(it.groups.maxSessionTimeout)"
             )
         }
         errors += TLSChecks(it).errors + nodeTraffic.errors
@@ -346,11 +349,11 @@ struct ConfigurationLayers {
                     + "or join to form a cluster"
             )
         }
-        if configuration.messageMaxBytes > configuration.requestMaxBytes {
+        if configuration.messageMaxBytes > configuration.connection.maxRequestBytes {
             found.append(
                 "message.max.bytes is \(ByteSize.text(configuration.messageMaxBytes)), but "
                     + "socket.request.max.bytes limits a batch to "
-                    + ByteSize.text(configuration.requestMaxBytes)
+                    + ByteSize.text(configuration.connection.maxRequestBytes)
             )
         }
         return found
@@ -363,9 +366,9 @@ struct ConfigurationLayers {
         found += configuration.oidcWarnings
         found += TLSChecks(configuration).warnings
         found += configuration.authorization.warnings
-        if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {
+        if let limit = machine.memoryLimit, configuration.broker.memoryBytes > limit / 2 {
             found.append(
-                "memory.bytes is \(ByteSize.text(configuration.memoryBytes)) and the cgroup allows "
+                "memory.bytes is \(ByteSize.text(configuration.broker.memoryBytes)) and the cgroup allows "
                     + "\(ByteSize.text(limit)); the process needs memory besides and may be killed: "
                     + "allow it four times memory.bytes"
             )

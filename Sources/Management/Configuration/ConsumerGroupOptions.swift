@@ -49,7 +49,6 @@ package struct ConsumerGroupOptions: Sendable {
             return !names.isEmpty && Set(names).count == items.count ? names : nil
         },
         text: { $0.joined(separator: ",") },
-        plain: { $0.joined(separator: ",") },
         form: .list
     )
 }

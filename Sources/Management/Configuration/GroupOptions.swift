@@ -5,7 +5,6 @@ import ServerDefaults
 package struct GroupOptions: Sendable {
     private var bounded: [BoundedGroupSetting: BoundedGroupSetting.Values] = [:]
     var shareMaxSize = Defaults.shareGroupMaxSize
-    package var maxShareSessions = Defaults.maxShareSessions
     var streamsMaxSize = Int(Int32.max)
     var standbyReplicas = 0
     var maxStandbyReplicas = Defaults.streamsMaxStandbyReplicas
@@ -27,7 +26,7 @@ package struct GroupOptions: Sendable {
             ),
             Setting(
                 "group.share.max.share.sessions",
-                \.groupOptions.maxShareSessions,
+                \.broker.maxShareSessions,
                 .count(1...Int(Int32.max)),
                 "Share sessions that the node keeps; a member has one with each node that it fetches from."
             ),

@@ -1,11 +1,7 @@
 import Platform
 import ServerDefaults
 
-/// The settings of links to other clusters.
-package struct LinkOptions: Sendable, Equatable {
-    package var credentialsDirectory: String?
-    package var syncIntervalMilliseconds = Defaults.linkSyncIntervalMs
-
+extension LinkOptions {
     static let settings = SettingGroup(
         heading: "Links",
         settings: [

@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// Where clients connect, and how many from one address.
 package struct ListenerOptions: Sendable {

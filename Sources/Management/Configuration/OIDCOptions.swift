@@ -99,8 +99,7 @@ package struct OIDCOptions: Equatable, Sendable {
             let path = text.dropFirst(text.hasPrefix("file://") ? "file://".count : "file:".count)
             return path.hasPrefix("/") ? path.percentDecoded().map { .file($0) } : nil
         },
-        text: text(of:),
-        plain: text(of:)
+        text: text(of:)
     )
 
     /// Hides the query, which may hold a token, behind a text that is refused if it is read again.
@@ -120,8 +119,7 @@ package struct OIDCOptions: Equatable, Sendable {
             placeholder: placeholder,
             allowed: allowed,
             parse: { isName($0) ? $0 : nil },
-            text: { $0 },
-            plain: { $0 }
+            text: { $0 }
         )
     }
 
@@ -133,7 +131,6 @@ package struct OIDCOptions: Equatable, Sendable {
             return !names.isEmpty && names.allSatisfy(isName) ? names : nil
         },
         text: { $0.joined(separator: ",") },
-        plain: { $0.joined(separator: ",") },
         form: .list
     )
 

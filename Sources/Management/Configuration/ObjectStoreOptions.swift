@@ -275,8 +275,7 @@ extension ValueType where Value: CustomStringConvertible {
             placeholder: placeholder,
             allowed: allowed,
             parse: parse,
-            text: \.description,
-            plain: \.description
+            text: \.description
         )
     }
 }
@@ -304,8 +303,7 @@ extension ValueType<S3Options.CredentialService> {
         placeholder: "none|container|instance",
         allowed: "none, container or instance",
         parse: { Value(rawValue: $0.lowercased()) },
-        text: \.rawValue,
-        plain: \.rawValue
+        text: \.rawValue
     )
 }
 

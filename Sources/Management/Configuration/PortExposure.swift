@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// The check of a node's ports: ``PortExposure``, or ``TrialMode``'s.
 protocol ExposureCheck {
@@ -115,7 +116,7 @@ struct PortExposure: ExposureCheck {
     /// Beside a secured listener an open one proves nothing: a firewall may guard only that one.
     private var admitsAllAsSuperUser: Bool {
         let listeners = configuration.listeners
-        return configuration.authorization.superUsers?.contains(Principal.anonymous) == true
+        return configuration.authorization.superUsers.contains(Principal.anonymous)
             && listeners.allSatisfy { $0.securityProtocol == .plaintext }
             && listeners.contains { !$0.address.isLoopback }
     }
@@ -153,7 +154,7 @@ extension ServerConfiguration {
         isTrial ? TrialMode(configuration: self) : PortExposure(configuration: self)
     }
 
-    /// By default a password alone must not open the admin port, if it opens no listener.
+    /// Off by default if other machines reach the port and every SASL listener needs a certificate.
     package var adminTakesPasswords: Bool {
         let sasl = listeners.filter(\.securityProtocol.usesSASL)
         let needsCertificate =
@@ -162,7 +163,7 @@ extension ServerConfiguration {
             && adminPasswordLogin ?? (adminAddress.isLoopback || !needsCertificate)
     }
 
-    /// By default only those whose password lets them make the same changes on a Kafka listener.
+    /// By default, users may write only if their password allows the same on a Kafka listener.
     package var consoleWriters: String {
         let takesPasswords = listeners.contains {
             $0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
@@ -170,7 +171,7 @@ extension ServerConfiguration {
                     // Where PLAIN has a list of its own, it does not take the stored users.
                     with: [.scramSHA256, .scramSHA512] + ($0.sasl.plainUsers == nil ? [.plain] : [])
                 )
-                && (adminAddress.isLoopback || !$0.address.isLoopback)
+                && adminAddress.isNoMoreExposed(than: $0)
         }
         return consoleWritersChoice ?? (takesPasswords ? "users" : "unset")
     }

@@ -1,13 +1,6 @@
-/// The settings that guard topics, and the one that lifts the demand for a login.
-package struct ProtectionOptions: Sendable {
-    package var allowsTopicDeletion = true
-    package var allowsInternalTopicDeletion = false
-    package var allowsAnonymousClients = false
-    package var offsetsReplicas: Int?
-    package var transactionReplicas: Int?
-    /// What the node runs without, each with its remedy; for the cluster's health.
-    package internal(set) var unmet: [String] = []
+import ServerDefaults
 
+extension ProtectionOptions {
     static let settings = SettingGroup(
         heading: "Protections",
         settings: [

@@ -36,7 +36,6 @@ extension ValueType<[String]> {
             return names == ["NONE"] ? [] : names
         },
         text: { $0.isEmpty ? "none" : $0.joined(separator: ",") },
-        plain: { $0.isEmpty ? "none" : $0.joined(separator: ",") },
         form: .list
     )
 }
@@ -110,8 +109,7 @@ extension ServerConfiguration {
     /// Whether a listener admits clients without a login from wherever the registry can be reached.
     package var registryAdmitsAnonymous: Bool {
         listeners.contains {
-            $0.admitsAnonymousClients
-                && (registry.address.isLoopback || !$0.address.isLoopback)
+            $0.admitsAnonymousClients && registry.address.isNoMoreExposed(than: $0)
         }
     }
 }

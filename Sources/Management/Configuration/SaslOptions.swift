@@ -83,7 +83,6 @@ struct SaslOptions: Sendable {
             return names.isEmpty ? nil : names
         },
         text: { $0.joined(separator: ",") },
-        plain: { $0.joined(separator: ",") },
         form: .list
     )
 
@@ -157,12 +156,12 @@ extension ServerConfiguration {
 
     /// The JAAS users who may log in on the admin port.
     ///
-    /// That port must not spare a user the certificate or the local access that a listener demands.
+    /// That port must not let a user bypass the certificate or local access that a listener requires.
     package var adminPlainUsers: [PlainUsers] {
         guard adminTakesPasswords else { return [] }
         return listeners.filter {
             $0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
-                && (adminAddress.isLoopback || !$0.address.isLoopback)
+                && adminAddress.isNoMoreExposed(than: $0)
         }.compactMap(\.sasl.plainUsers)
     }
 

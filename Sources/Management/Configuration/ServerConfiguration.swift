@@ -3,11 +3,20 @@ import Platform
 import Security
 import ServerDefaults
 
-/// Everything a server can be told; the initial values are the defaults.
+/// The values of all settings; the initial values are the defaults.
 ///
-/// What each means, how it is written and what it may be stands in ``ServerSettings``.
+/// ``ServerSettings`` has the key, syntax, range and help of each.
 package struct ServerConfiguration: Sendable {
-    // Where it is and where it keeps things.
+    // Options that the node holds as they are.
+    package var broker = BrokerOptions()
+    package var connection = ConnectionOptions()
+    package var groups = GroupCoordinatorOptions()
+    package var transactions = TransactionOptions()
+    package var authorization = AuthorizationOptions()
+    package var protection = ProtectionOptions()
+    package var links = LinkOptions()
+
+    // Listeners, data directory and identity.
     package var listenerOptions = ListenerOptions()
     var tls = TLSOptions()
     var sasl = SaslOptions()
@@ -16,6 +25,7 @@ package struct ServerConfiguration: Sendable {
     package var nodeID = Defaults.nodeID
     package var rack: String?
     package var maxFeatureLevel: Int?
+    package var eventLoops: Int?
 
     // The write-ahead log.
     package var walProfile = "medium"
@@ -23,22 +33,7 @@ package struct ServerConfiguration: Sendable {
     package var walFileBytes = 64 << 20
     package var noFsync = false
 
-    // What it may use of the machine.
-    package var eventLoops: Int?
-    package var memoryBytes = Defaults.memoryBytes
-
-    // Connections.
-    package var requestMaxBytes = Defaults.requestMaxBytes
-    package var maxConnections = Defaults.maxConnections
-    package var connectionsMaxIdleMilliseconds = Defaults.connectionsMaxIdleMs
-    package var connectionMaxInFlightRequests = Defaults.connectionMaxInFlightRequests
-    package var fetchSessionCacheSlots = Defaults.fetchSessionCacheSlots
-    package var fetchMaxBytes = Defaults.fetchMaxBytes
-
-    // Topics.
-    package var numPartitions = Defaults.numPartitions
-    package var autoCreateTopics = Defaults.autoCreateTopics
-    package var protection = ProtectionOptions()
+    // Defaults of topics.
     package var messageMaxBytes = Defaults.messageMaxBytes
     package var compressionType = "producer"
     package var gzipLevel = Defaults.gzipLevel
@@ -54,10 +49,7 @@ package struct ServerConfiguration: Sendable {
     package var retentionMinutesInMilliseconds: Int?
     package var retentionHoursInMilliseconds = Defaults.retentionMs
     package var logRetentionBytes = -1
-    package var logRetentionCheckMilliseconds = Defaults.logRetentionCheckMs
     package var undoRetentionMilliseconds = Defaults.undoRetentionMs
-    package var logBackgroundBytesPerSecond = Defaults.logBackgroundBytesPerSecond
-    package var logScrubIntervalMilliseconds = Defaults.logScrubIntervalMs
     package var logSegmentBytes = Defaults.logSegmentBytes
     package var logSegmentWriteMode = "auto"
     package var logRollMilliseconds: Int?
@@ -80,39 +72,14 @@ package struct ServerConfiguration: Sendable {
     package var localRetentionBytes = -2
     package var localRetentionMilliseconds = -2
 
-    // Consumer groups and producers.
-    package var offsetsTopicPartitions = Defaults.offsetsTopicPartitions
-    package var transactionTopicPartitions = Defaults.transactionTopicPartitions
-    package var offsetsRetentionMilliseconds = Defaults.offsetsRetentionMs
-    package var offsetsRetentionCheckMilliseconds = Defaults.offsetsRetentionCheckMs
-    package var offsetMetadataMaxBytes = Defaults.offsetMetadataMaxBytes
-    package var groupInitialRebalanceDelayMilliseconds = Defaults.groupInitialRebalanceDelayMs
-    package var groupMinSessionTimeoutMilliseconds = Defaults.groupMinSessionTimeoutMs
-    package var groupMaxSessionTimeoutMilliseconds = Defaults.groupMaxSessionTimeoutMs
-    package var groupMaxSize = Int(Int32.max)
-    package var authorization = AuthorizationOptions()
+    // Consumer, share and streams groups.
     package var consumerGroups = ConsumerGroupOptions()
     package var groupOptions = GroupOptions()
-    package var producerIDEvictionIdleMilliseconds = Defaults.producerIDEvictionIdleMs
-    package var producerIDExpirationMilliseconds = Defaults.producerIDExpirationMs
 
-    // Transactions.
-    package var transactionMaxTimeoutMilliseconds = Defaults.transactionMaxTimeoutMs
-    package var transactionalIDExpirationMilliseconds = Defaults.transactionalIDExpirationMs
-    package var transactionalIDCheckMilliseconds = Defaults.transactionalIDCheckMs
-    package var transactionMaxHoldMilliseconds = Defaults.transactionMaxHoldMs
-    package var transactionMaxIDs = Defaults.transactionMaxIDs
-    package var transactionMaxOpen = Defaults.transactionMaxOpen
-    package var transactionMaxPartitions = Defaults.transactionMaxPartitions
-
-    // What it tells of itself.
+    // Admin port, schema registry and logging.
     package var adminAddress = AdminAddress.at(SocketAddress(host: "127.0.0.1", port: 9644))
     package var adminTokenFile: String?
     package var adminAllowedHosts: [String]?
-    package var metricsMaxSeries = Defaults.metricsMaxSeries
-    package var metricsMaxClientSeries = Defaults.metricsMaxClientSeries
-    package var telemetryMaxBytes = Defaults.telemetryMaxBytes
-    package var links = LinkOptions()
     package var registry = RegistryOptions()
     package var consoleIsEnabled = true
     package var consoleWritersChoice: String?
@@ -126,10 +93,10 @@ package struct ServerConfiguration: Sendable {
     /// See ``TrialMode``.
     package internal(set) var isTrial = false
 
-    /// What only a node of a cluster is told.
+    /// The settings that only a node of a cluster accepts.
     package var cluster = ClusterSettings()
 
-    /// The values for single listeners.
+    /// The values set with `listener.name.<name>.` prefixes.
     var listenerOverrides: [ListenerOverride] = []
 
     /// Where each value that is not a default comes from, by key.
@@ -138,10 +105,10 @@ package struct ServerConfiguration: Sendable {
     package init() {}
 }
 
-// MARK: What follows from several settings
+// MARK: Derived values
 
 extension ServerConfiguration {
-    /// The age at which a segment goes, -1 for never; milliseconds win over minutes over hours.
+    /// The age at which a segment is deleted, -1 for never; milliseconds win over minutes over hours.
     package var retentionMilliseconds: Int {
         logRetentionMilliseconds ?? retentionMinutesInMilliseconds ?? retentionHoursInMilliseconds
     }
@@ -151,7 +118,7 @@ extension ServerConfiguration {
 
     /// The settings that were given and not defaults, by key, as plain numbers and words.
     ///
-    /// For DescribeConfigs, which tells what the operator set.
+    /// For DescribeConfigs, which reports what the operator set.
     package var given: [String: String] {
         var values: [String: String] = [:]
         for setting in ServerSettings.all where origins[setting.key] != nil {
@@ -169,7 +136,7 @@ extension ServerConfiguration {
         if case .defaults? = origins[key] { false } else { origins[key] != nil }
     }
 
-    /// The names under which the admin server may be asked without a token.
+    /// The host names that a request to the admin server may use without a token.
     package var adminHostNames: [String] {
         let forClients = listenerOptions.addresses + (listenerOptions.advertised ?? [])
         var addresses =
@@ -183,7 +150,7 @@ extension ServerConfiguration {
     /// The rest of the limit is for what the setting does not count: the program, connections,
     /// partitions, the allocator's slack and the page cache.
     static func defaultMemory(under limit: Int?) -> Int {
-        let standard = Defaults.memoryBytes
+        let standard = BrokerOptions().memoryBytes
         guard let limit else { return standard }
         return min(standard, max(64 << 20, limit / (4 << 20) * (1 << 20)))
     }
@@ -206,6 +173,11 @@ package enum AdminAddress: Sendable, Equatable {
     var isLoopback: Bool {
         guard case .at(let address) = self else { return true }
         return address.isLoopback
+    }
+
+    /// Whether every machine that can reach this port can also reach `listener`.
+    func isNoMoreExposed(than listener: ListenerSettings) -> Bool {
+        isLoopback || !listener.address.isLoopback
     }
 }
 

@@ -1,8 +1,9 @@
 import Platform
+import ServerDefaults
 
 /// Every setting of the server, in the order help and reference show them.
 ///
-/// Kafka's own name where Kafka has one.
+/// A setting that Kafka has too keeps Kafka's key.
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
@@ -12,7 +13,7 @@ package enum ServerSettings {
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
             GroupOptions.share, GroupOptions.streams,
-            transactions, LinkOptions.settings, RegistryOptions.settings, users, admin, speech,
+            transactions, LinkOptions.settings, RegistryOptions.settings, users, admin, logging,
             kafka,
         ]
 
@@ -37,7 +38,7 @@ package enum ServerSettings {
     )
 
     private static let unlimitedBytes = ValueType<Int>.bytes(-1...Int.max)
-    private static let partitions = ValueType<Int>.count(1...100_000)
+    private static let partitions = ValueType<Int32>.count(1...100_000)
 
     private static let place = SettingGroup(
         heading: "Where it is",
@@ -132,7 +133,7 @@ package enum ServerSettings {
             ),
             Setting(
                 "memory.bytes",
-                \.memoryBytes,
+                \.broker.memoryBytes,
                 .bytes(64 << 20...1 << 50),
                 "Memory for requests and responses in flight and for the newest batches; at the limit sockets are not read. Under a cgroup memory limit the default is a quarter of that limit, from 64MiB to 1GiB."
             ),
@@ -144,13 +145,13 @@ package enum ServerSettings {
         settings: [
             Setting(
                 "socket.request.max.bytes",
-                \.requestMaxBytes,
+                \.connection.maxRequestBytes,
                 .bytes(1024...Int(Int32.max)),
                 "Largest request; a longer one closes its connection."
             ),
             Setting(
                 "max.connections",
-                \.maxConnections,
+                \.broker.maxConnections,
                 .count(1...Int(Int32.max)),
                 "Connections at a time; more are closed at once."
             ),
@@ -168,25 +169,25 @@ package enum ServerSettings {
             ),
             Setting(
                 "connections.max.idle.ms",
-                \.connectionsMaxIdleMilliseconds,
+                \.broker.maxIdleMilliseconds,
                 .duration(.milliseconds, -1...Int(Int32.max)),
                 "Time without a request after which a connection is closed."
             ),
             Setting(
                 "connection.max.in.flight.requests",
-                \.connectionMaxInFlightRequests,
+                \.connection.maxInFlightRequests,
                 .count(1...100_000),
                 "Requests of one connection served at a time; more wait in its socket."
             ),
             Setting(
                 "max.incremental.fetch.session.cache.slots",
-                \.fetchSessionCacheSlots,
+                \.broker.fetchSessionSlots,
                 .count(0...1_000_000),
                 "Incremental fetch sessions that each event loop keeps; clients beyond it send full fetches."
             ),
             Setting(
                 "fetch.max.bytes",
-                \.fetchMaxBytes,
+                \.broker.fetchMaxBytes,
                 .bytes(1024...Int(Int32.max)),
                 "Largest fetch response, whatever the client asks for."
             ),
@@ -198,13 +199,13 @@ package enum ServerSettings {
         settings: [
             Setting(
                 "num.partitions",
-                \.numPartitions,
+                \.broker.defaultPartitions,
                 partitions,
                 "Partitions of a topic that does not say how many."
             ),
             Setting(
                 "auto.create.topics.enable",
-                \.autoCreateTopics,
+                \.broker.autoCreateTopics,
                 .flag,
                 "Create a topic when a client first names it."
             ),
@@ -297,7 +298,7 @@ package enum ServerSettings {
             ),
             Setting(
                 "log.retention.check.interval.ms",
-                \.logRetentionCheckMilliseconds,
+                \.broker.retentionCheckMilliseconds,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "Time between two retention checks."
             ),
@@ -309,7 +310,7 @@ package enum ServerSettings {
             ),
             Setting(
                 "log.background.bytes.per.second",
-                \.logBackgroundBytesPerSecond,
+                \.broker.backgroundBytesPerSecond,
                 .bytes((64 << 10)...(1 << 40)),
                 "Disk traffic of repairs, compaction and scrubbing together."
             ),
@@ -322,7 +323,7 @@ package enum ServerSettings {
             ),
             Setting(
                 "log.scrub.interval.ms",
-                \.logScrubIntervalMilliseconds,
+                \.broker.scrubIntervalMilliseconds,
                 .duration(.milliseconds, 0...3_650 * 86_400_000),
                 "How often all segments and indexes are read and verified; 0 turns that off."
             ),
@@ -359,68 +360,68 @@ package enum ServerSettings {
         settings: [
             Setting(
                 "offsets.topic.num.partitions",
-                \.offsetsTopicPartitions,
+                \.broker.offsetsPartitions,
                 partitions,
                 "Partitions of __consumer_offsets; fixed once it exists."
             ),
             Setting(
                 "transaction.state.log.num.partitions",
-                \.transactionTopicPartitions,
+                \.broker.transactionPartitions,
                 partitions,
                 "Partitions of __transaction_state; fixed once it exists."
             ),
             Setting(
                 "offsets.retention.minutes",
-                \.offsetsRetentionMilliseconds,
+                \.groups.offsetsRetention,
                 .duration(.minutes, 1...Int(Int32.max)),
                 "How long the offsets of a group without members are kept."
             ),
             Setting(
                 "offsets.retention.check.interval.ms",
-                \.offsetsRetentionCheckMilliseconds,
+                \.groups.retentionCheckInterval,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "How often expired offsets, and empty groups without offsets, are removed; at least"
                     + " 100 ms apart. The first check is this long after the node's start."
             ),
             Setting(
                 "offset.metadata.max.bytes",
-                \.offsetMetadataMaxBytes,
+                \.groups.offsetMetadataMaxBytes,
                 .bytes(0...Int(Int32.max)),
                 "Largest metadata a consumer may commit with an offset."
             ),
             Setting(
                 "group.initial.rebalance.delay.ms",
-                \.groupInitialRebalanceDelayMilliseconds,
+                \.groups.initialRebalanceDelay,
                 .duration(.milliseconds, 0...Int(Int32.max)),
                 "How long an empty group waits for more members before its first rebalance."
             ),
             Setting(
                 "group.min.session.timeout.ms",
-                \.groupMinSessionTimeoutMilliseconds,
+                \.groups.minSessionTimeout,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "Shortest session timeout a member may ask for."
             ),
             Setting(
                 "group.max.session.timeout.ms",
-                \.groupMaxSessionTimeoutMilliseconds,
+                \.groups.maxSessionTimeout,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "Longest session timeout a member may ask for."
             ),
             Setting(
                 "group.max.size",
-                \.groupMaxSize,
+                \.groups.maxGroupSize,
                 .count(1...Int(Int32.max)),
                 "Members a group may have."
             ),
             Setting(
                 "producer.id.expiration.ms",
-                \.producerIDExpirationMilliseconds,
+                \.broker.producerExpirationMilliseconds,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "How long an idle idempotent producer is remembered."
             ),
             Setting(
                 "producer.id.eviction.idle.ms",
-                \.producerIDEvictionIdleMilliseconds,
+                \.broker.producerEvictionIdleMilliseconds,
                 .duration(.milliseconds, 1_000...Int(Int32.max)),
                 "The same while memory for producers is short; keep it above the clients' delivery timeout."
             ),
@@ -432,43 +433,43 @@ package enum ServerSettings {
         settings: [
             Setting(
                 "transaction.max.timeout.ms",
-                \.transactionMaxTimeoutMilliseconds,
+                \.transactions.maxTimeout,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "Longest transaction timeout a producer may ask for."
             ),
             Setting(
                 "transactional.id.expiration.ms",
-                \.transactionalIDExpirationMilliseconds,
+                \.transactions.idExpiration,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "How long an unused transactional id without an open transaction is kept."
             ),
             Setting(
                 "transaction.remove.expired.transaction.cleanup.interval.ms",
-                \.transactionalIDCheckMilliseconds,
+                \.transactions.expirationCheckInterval,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "How often expired transactional ids are removed; at least 100 ms apart."
             ),
             Setting(
                 "add.partitions.to.txn.retry.backoff.max.ms",
-                \.transactionMaxHoldMilliseconds,
+                \.transactions.maxHold,
                 .duration(.milliseconds, 0...Int(Int32.max)),
                 "How long a request waits for the producer's previous transaction to complete."
             ),
             Setting(
                 "transaction.max.ids",
-                \.transactionMaxIDs,
+                \.transactions.maxIDs,
                 .count(1...Int(Int32.max)),
                 "Transactional ids per partition of __transaction_state."
             ),
             Setting(
                 "transaction.max.open",
-                \.transactionMaxOpen,
+                \.transactions.maxOpenTransactions,
                 .count(1...Int(Int32.max)),
                 "Open transactions per partition of __transaction_state."
             ),
             Setting(
                 "transaction.max.partitions",
-                \.transactionMaxPartitions,
+                \.transactions.maxPartitionsPerTransaction,
                 .count(1...25_000),
                 "Partitions per transaction."
             ),
@@ -516,19 +517,19 @@ package enum ServerSettings {
             ),
             Setting(
                 "metrics.max.series",
-                \.metricsMaxSeries,
+                \.broker.maxMetricSeries,
                 .count(0...10_000_000),
                 "Series of topics and groups in one scrape; those of partitions are left out first. The other metrics do not count."
             ),
             Setting(
                 "metrics.max.client.series",
-                \.metricsMaxClientSeries,
+                \.broker.maxClientMetricSeries,
                 .count(0...1_000_000),
                 "Series in one scrape of the metrics that clients push."
             ),
             Setting(
                 "telemetry.max.bytes",
-                \.telemetryMaxBytes,
+                \.broker.telemetryMaxBytes,
                 .bytes(1024...(16 << 20)),
                 "The largest push of client metrics, before and after decompression."
             ),
@@ -547,7 +548,7 @@ package enum ServerSettings {
         ]
     )
 
-    private static let speech = SettingGroup(
+    private static let logging = SettingGroup(
         heading: "Log lines",
         settings: [
             Setting(

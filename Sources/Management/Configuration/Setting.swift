@@ -1,15 +1,15 @@
 import S3
 import Security
 
-/// One thing that can be set: its key, its type, what it means and where its value lies.
+/// One setting: its key, its type, its help and the property that holds its value.
 ///
-/// File, environment, command line, help and reference are all read off these declarations; the
-/// default is what a new ``ServerConfiguration`` holds.
+/// The parsers of files, environment and command line, the help and the reference all use these
+/// declarations. The default is the property's value in a new ``ServerConfiguration``.
 package struct Setting: Sendable {
     package let key: String
-    /// Other names it goes by: Kafka's, where ours is another.
+    /// Other keys, such as Kafka's where it differs from ours.
     package let aliases: [String]
-    /// Options it is given by besides ``option``.
+    /// Command-line options that set it besides ``option``.
     package let otherOptions: [String]
     package let placeholder: String
     package let allowed: String
@@ -138,7 +138,7 @@ package struct Setting: Sendable {
 
 /// Settings that belong together, under a heading.
 package struct SettingGroup: Sendable {
-    /// Who takes them.
+    /// Whether every server accepts the settings, or only a node of a cluster.
     package enum Scope: Sendable { case server, cluster }
 
     package let heading: String

@@ -136,8 +136,7 @@ package struct TLSOptions: Sendable {
         placeholder: "RULES",
         allowed: "DEFAULT or RULE:pattern/replacement/, with commas between",
         parse: { $0.isEmpty ? nil : $0 },
-        text: { $0 },
-        plain: { $0 }
+        text: { $0 }
     )
 
     private static func names(_ placeholder: String, _ allowed: String) -> ValueType<[String]> {
@@ -150,7 +149,6 @@ package struct TLSOptions: Sendable {
                     ? names : nil
             },
             text: { $0.joined(separator: ",") },
-            plain: { $0.joined(separator: ",") },
             form: .list
         )
     }
@@ -160,8 +158,7 @@ package struct TLSOptions: Sendable {
             placeholder: placeholder,
             allowed: allowed,
             parse: { $0.isAlphanumeric(or: "-") ? $0 : nil },
-            text: { $0 },
-            plain: { $0 }
+            text: { $0 }
         )
     }
 
@@ -187,8 +184,7 @@ extension ValueType<KeyPassword> {
             placeholder: "SECRET",
             allowed: allowed,
             parse: { $0.isEmpty ? nil : KeyPassword($0) },
-            text: { "\($0)" },
-            plain: { "\($0)" }
+            text: { "\($0)" }
         )
     }
 }

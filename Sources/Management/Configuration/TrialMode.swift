@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// `chronik-server try`: a standalone node whose console and registry need no login.
 ///

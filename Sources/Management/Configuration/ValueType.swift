@@ -15,16 +15,33 @@ enum ValueForm: Sendable {
 package struct ValueType<Value: Sendable>: Sendable {
     /// Word for the value in help: `SIZE`, `DURATION`.
     package let placeholder: String
-    /// What may stand there, as a phrase after "expected".
+    /// The allowed values, as a phrase that follows "expected".
     package let allowed: String
     package let parse: @Sendable (String) -> Value?
     /// As people write it, with units.
     package let text: @Sendable (Value) -> String
     /// As Kafka's tools write it: numbers bare.
     package let plain: @Sendable (Value) -> String
-    var form = ValueForm.single
+    let form: ValueForm
 
-    /// Without one value that lies amid the allowed ones.
+    /// `plain` defaults to `text`.
+    init(
+        placeholder: String,
+        allowed: String,
+        parse: @escaping @Sendable (String) -> Value?,
+        text: @escaping @Sendable (Value) -> String,
+        plain: (@Sendable (Value) -> String)? = nil,
+        form: ValueForm = .single
+    ) {
+        self.placeholder = placeholder
+        self.allowed = allowed
+        self.parse = parse
+        self.text = text
+        self.plain = plain ?? text
+        self.form = form
+    }
+
+    /// The same type without one value inside its range.
     func excluding(_ value: Value, allowed: String) -> Self where Value: Equatable {
         Self(
             placeholder: placeholder,
@@ -36,14 +53,13 @@ package struct ValueType<Value: Sendable>: Sendable {
     }
 }
 
-extension ValueType<Int> {
+extension ValueType where Value: FixedWidthInteger {
     package static func count(_ range: ClosedRange<Int>) -> Self {
         Self(
             placeholder: "N",
             allowed: "a whole number \(describe(range) { "\($0)" })",
-            parse: { Int($0).flatMap { range.contains($0) ? $0 : nil } },
-            text: { "\($0)" },
-            plain: { "\($0)" }
+            parse: { Int($0).flatMap { range.contains($0) ? Value(exactly: $0) : nil } },
+            text: { "\($0)" }
         )
     }
 
@@ -54,9 +70,9 @@ extension ValueType<Int> {
             allowed: "a size such as 65536, 64KiB or 1GiB, \(describe(range, ByteSize.text))",
             parse: { text in
                 let value = text == "-1" ? -1 : ByteSize.parse(text)
-                return value.flatMap { range.contains($0) ? $0 : nil }
+                return value.flatMap { range.contains($0) ? Value(exactly: $0) : nil }
             },
-            text: { $0 == -1 ? "-1" : ByteSize.text($0) },
+            text: { $0 == -1 ? "-1" : ByteSize.text(Int($0)) },
             plain: { "\($0)" }
         )
     }
@@ -67,8 +83,7 @@ extension ValueType<Int> {
             placeholder: "N",
             allowed: "a whole number \(range.lowerBound) to \(range.upperBound)",
             parse: count(range).parse,
-            text: { "\($0)" },
-            plain: { "\($0)" }
+            text: { "\($0)" }
         )
     }
 
@@ -86,11 +101,13 @@ extension ValueType<Int> {
             allowed: "a duration such as 500ms, 30s or 7d, or a number of \(unit), \(bounds)",
             parse: { text in
                 if text == "-1" { return range.lowerBound == -1 ? -1 : nil }
-                return unit.milliseconds(in: text).flatMap { allowed.contains($0) ? $0 : nil }
+                return unit.milliseconds(in: text).flatMap {
+                    allowed.contains($0) ? Value(exactly: $0) : nil
+                }
             },
-            text: { TimeUnit.milliseconds.text($0) },
-            // Rounded up, for Kafka's tools read whole numbers.
-            plain: { $0 <= 0 ? "\($0)" : "\(($0 - 1) / unit.rawValue + 1)" }
+            text: { TimeUnit.milliseconds.text(Int($0)) },
+            // Rounded up, because Kafka's tools read whole numbers.
+            plain: { $0 <= 0 ? "\($0)" : "\((Int($0) - 1) / unit.rawValue + 1)" }
         )
     }
 
@@ -108,8 +125,7 @@ extension ValueType<Bool> {
         placeholder: "true|false",
         allowed: "true or false",
         parse: { Bool($0.lowercased()) },
-        text: { "\($0)" },
-        plain: { "\($0)" }
+        text: { "\($0)" }
     )
 }
 
@@ -120,7 +136,6 @@ extension ValueType<String> {
             allowed: allowed,
             parse: { $0.isEmpty ? nil : $0 },
             text: { $0 },
-            plain: { $0 },
             form: .path
         )
     }
@@ -131,8 +146,7 @@ extension ValueType<String> {
             allowed: names.count == 1
                 ? "only \(names[0])" : "one of \(names.joined(separator: ", "))",
             parse: { text in names.first { $0.lowercased() == text.lowercased() } },
-            text: { $0 },
-            plain: { $0 }
+            text: { $0 }
         )
     }
 }
@@ -148,12 +162,11 @@ extension ValueType<SocketAddress> {
                 text.uppercased().hasPrefix(scheme) ? text.dropFirst(scheme.count) : text[...]
             return SocketAddress(String(rest)).flatMap { isHost($0.host) ? $0 : nil }
         },
-        text: { "\($0)" },
-        plain: { "\($0)" }
+        text: { "\($0)" }
     )
 }
 
-/// Whether it could be a host's name or address; what a copy from elsewhere brings along cannot.
+/// Whether the text can be a host name or address; rejects pasted quotes, spaces and schemes.
 private func isHost(_ text: String) -> Bool {
     !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || ".-_:%".contains($0) }
 }
@@ -167,7 +180,6 @@ extension ValueType<[String]> {
             return !names.isEmpty && names.allSatisfy { $0 == "*" || isHost($0) } ? names : nil
         },
         text: { $0.joined(separator: ",") },
-        plain: { $0.joined(separator: ",") },
         form: .list
     )
 }
@@ -180,8 +192,7 @@ extension ValueType<AdminAddress> {
             if text.lowercased() == "none" { return AdminAddress.none }
             return ValueType<SocketAddress>.address.parse(text).map(AdminAddress.at)
         },
-        text: { if case .at(let address) = $0 { "\(address)" } else { "none" } },
-        plain: { if case .at(let address) = $0 { "\(address)" } else { "none" } }
+        text: { if case .at(let address) = $0 { "\(address)" } else { "none" } }
     )
 }
 
@@ -194,8 +205,7 @@ extension ValueType<Logger.Level> {
             let name = text.lowercased()
             return Logger.Level(name: ["warn": "warning", "fatal": "error"][name] ?? name)
         },
-        text: { "\($0)" },
-        plain: { "\($0)" }
+        text: { "\($0)" }
     )
 }
 
@@ -204,7 +214,6 @@ extension ValueType<Logger.Format> {
         placeholder: "text|json",
         allowed: "text or json",
         parse: { Logger.Format(rawValue: $0.lowercased()) },
-        text: { $0.rawValue },
-        plain: { $0.rawValue }
+        text: { $0.rawValue }
     )
 }

@@ -8,6 +8,7 @@ import ObjectStorage
 import Partitions
 import Platform
 import RaftRuntime
+import ServerDefaults
 import WriteAheadLog
 
 /// The metadata, and what the node does as a member of its cluster.
@@ -106,7 +107,7 @@ struct ControlLayer: Sendable {
                 nodeID: boot.nodeID,
                 clusterID: boot.directory.clusterID,
                 proposedIdentity: drawIdentity(boot),
-                defaultPartitions: settings.broker.defaultPartitions,
+                defaultPartitions: settings.broker.options.defaultPartitions,
                 defaultReplicationFactor: settings.cluster?.defaultReplicationFactor ?? 1,
                 maxPartitions: settings.broker.maxPartitions,
                 brokerConfigs: settings.broker.brokerConfigs,

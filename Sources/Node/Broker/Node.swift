@@ -11,6 +11,7 @@ import Partitions
 import Platform
 import Registry
 import Security
+import ServerDefaults
 import ShareDelivery
 import Undo
 import WriteAheadLog
@@ -193,7 +194,7 @@ package final class Node: Sendable {
             shards: partitions.shards,
             cursorShard: control.metadata.shard,
             in: partitions.features,
-            intervalMilliseconds: broker.scrubIntervalMilliseconds
+            intervalMilliseconds: broker.options.scrubIntervalMilliseconds
         )
         await scrubber.start()
     }

@@ -6,6 +6,7 @@ import KafkaMessages
 import NodeCore
 import Platform
 import RaftRuntime
+import ServerDefaults
 import WriteAheadLog
 
 /// What a start has opened, and what the layers are built from; it lasts only for the start.
@@ -93,7 +94,7 @@ extension Node.Settings {
     /// With the retention of offsets among the values that the node declares to the cluster, if it is set.
     fileprivate var declaringOffsetsRetention: Self {
         let key = RetentionDefault.offsets
-        let value = RetentionDefault.offsetsValue(milliseconds: groups.offsetsRetention)
+        let value = RetentionDefault.offsetsValue(milliseconds: groups.options.offsetsRetention)
         guard value != key.builtIn || broker.brokerConfigs[key.brokerKey] != nil else {
             return self
         }

@@ -10,6 +10,7 @@ import ObjectStorage
 import Operations
 import Partitions
 import Platform
+import ServerDefaults
 import ShareDelivery
 
 /// Backups, statistics, metrics, and the backend of the admin port.
@@ -53,11 +54,11 @@ struct OperationsLayer: Sendable {
             worker: control.worker,
             clientSeries: ClientSeries(
                 of: clientMetrics,
-                maxSeries: boot.settings.broker.maxClientMetricSeries,
+                maxSeries: boot.settings.broker.options.maxClientMetricSeries,
                 in: metrics
             ),
             metrics: metrics,
-            maxSeries: boot.settings.broker.maxMetricSeries
+            maxSeries: boot.settings.broker.options.maxMetricSeries
         )
         NodeMetrics.register(
             in: metrics,

@@ -14,6 +14,7 @@ import Raft
 import RaftRuntime
 import RaftTransport
 import Registry
+import ServerDefaults
 import WriteAheadLog
 import WriteCaching
 
@@ -44,7 +45,7 @@ struct PartitionLayer: Sendable {
         let storage = boot.settings.objectStorage.map {
             NodeObjectStorage(
                 $0,
-                memoryBytes: broker.memoryBytes,
+                memoryBytes: broker.options.memoryBytes,
                 on: platform,
                 metrics: boot.metrics
             )
@@ -59,7 +60,10 @@ struct PartitionLayer: Sendable {
         elections = boot.network.map { _ in ElectionLog(loop: boot.loop) }
         boot.settings.startup.watch(boot.network, environment.leaders)
 
-        let count = CodecWorker.count(loops: platform.loops.count, memoryBytes: broker.memoryBytes)
+        let count = CodecWorker.count(
+            loops: platform.loops.count,
+            memoryBytes: broker.options.memoryBytes
+        )
         let codecWorkers =
             [environment.codecWorker]
             + (1..<count).map { _ in CodecWorker(platform.makeWorker(name: "codecs")) }
@@ -129,13 +133,15 @@ extension ShardEnvironment {
             replicaID: ReplicaID(node: broker.nodeID),
             raft: raft,
             transport: boot.network?.transport,
-            budget: MemoryBudget(limit: broker.memoryBytes),
-            cacheBytesPerLoop: max(1 << 20, broker.memoryBytes / 2 / platform.loops.count),
+            budget: MemoryBudget(limit: broker.options.memoryBytes),
+            cacheBytesPerLoop: max(1 << 20, broker.options.memoryBytes / 2 / platform.loops.count),
             leaders: LeaderTable(nodeID: broker.nodeID),
             published: boot.published,
             clusterClock: ClusterClock(platform.clock),
-            retentionNanoseconds: .milliseconds(max(100, broker.retentionCheckMilliseconds)),
-            producerMilliseconds: broker.producerExpirationMilliseconds,
+            retentionNanoseconds: .milliseconds(
+                max(100, broker.options.retentionCheckMilliseconds)
+            ),
+            producerMilliseconds: broker.options.producerExpirationMilliseconds,
             log: boot.log,
             makeGenerator: { platform.makeGenerator() }
         )
@@ -144,7 +150,7 @@ extension ShardEnvironment {
         snapshotLimits = SnapshotLimits(raft)
         raftMetrics = RaftRuntimeMetrics(in: boot.metrics, nodeID: broker.nodeID)
         openFiles = OpenFileCache(limit: broker.maxOpenSegmentFiles)
-        diskBudget = DiskBudget(bytesPerSecond: broker.backgroundBytesPerSecond)
+        diskBudget = DiskBudget(bytesPerSecond: broker.options.backgroundBytesPerSecond)
         calls = { [weak network = boot.network] in network }
         stateMemory = StateMemory(broker, in: boot.metrics)
         directWrites = broker.directWrites

@@ -3,6 +3,7 @@ import NodeCore
 import Platform
 import Raft
 import RaftRuntime
+import ServerDefaults
 import WriteAheadLog
 
 /// The write-ahead log as a start has opened it, and what it holds of each Raft group.
@@ -21,7 +22,7 @@ struct RecoveredWAL: Sendable {
         settings.startup.enter(.recoveringWAL)
         let groups = RecoveredGroups(
             replica: ReplicaID(node: settings.broker.nodeID),
-            memoryBytes: settings.broker.recoveryBytes ?? settings.broker.memoryBytes / 2
+            memoryBytes: settings.broker.recoveryBytes ?? settings.broker.options.memoryBytes / 2
         )
         let writer = platform.makeWorker(name: "wal-writer")
         let preparer = platform.makeWorker(name: "wal-preparer")

@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaWire
 import NodeCore
 import Platform
+import ServerDefaults
 import Synchronization
 
 /// One push of a client.
@@ -48,8 +49,10 @@ package final class ClientMetricsReceiver: Sendable {
         clock: any Clock,
         generator: SeededGenerator
     ) {
-        maxPushBytes = settings.telemetryMaxBytes
-        table = Mutex(ClientTable(maxBytes: (settings.stateBytes ?? settings.memoryBytes) / 16))
+        maxPushBytes = settings.options.telemetryMaxBytes
+        table = Mutex(
+            ClientTable(maxBytes: (settings.stateBytes ?? settings.options.memoryBytes) / 16)
+        )
         self.published = published
         self.metrics = metrics
         self.clock = clock

@@ -9,6 +9,7 @@ import Partitions
 import Platform
 import RecordAPIs
 import Security
+import ServerDefaults
 import ShareDelivery
 
 /// Makes the handlers of this broker; an API that a folder lists is advertised, and nothing else is.
@@ -114,8 +115,8 @@ package struct SupportedAPIs {
             FetchSessions(
                 loop: $0,
                 shards: cache.shards,
-                capacity: settings.fetchSessionSlots,
-                memoryBytes: settings.memoryBytes / 8 / platform.loops.count,
+                capacity: settings.options.fetchSessionSlots,
+                memoryBytes: settings.options.memoryBytes / 8 / platform.loops.count,
                 metrics: metrics,
                 generator: platform.makeGenerator()
             )

@@ -9,6 +9,7 @@ import Mirroring
 import NodeCore
 import Partitions
 import Platform
+import ServerDefaults
 
 /// The control plane of links on one node: starts each job when it is due, and serves the admin API.
 ///
@@ -50,7 +51,7 @@ package actor LinkService: LoopActor, LinkBackend {
         metrics: MetricsRegistry
     ) {
         loop = cluster.loop
-        syncInterval = .milliseconds(settings.syncIntervalMilliseconds)
+        syncInterval = .milliseconds(settings.options.syncIntervalMilliseconds)
         let connector = SourceConnector(published: cluster.published, settings: settings)
         let local = LocalMirrors(
             cluster: cluster,

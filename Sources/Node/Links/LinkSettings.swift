@@ -2,10 +2,9 @@ import KafkaClient
 import Platform
 import ServerDefaults
 
-/// What a node is told about links.
+/// The settings of links, and the credentials that they may use.
 package struct LinkSettings: Sendable {
-    /// Between two rounds of following a source's topics, rules and positions.
-    package var syncIntervalMilliseconds = Int64(Defaults.linkSyncIntervalMs)
+    package var options = LinkOptions()
     /// `nil` allows only links that need no credentials.
     package var credentials: (any LinkCredentials)?
     /// Why the node connects to no source, if it does not.

@@ -5,6 +5,7 @@ import NodeCore
 import Platform
 import Raft
 import RaftRuntime
+import ServerDefaults
 import WriteAheadLog
 
 /// What the shards of a node share.
@@ -47,7 +48,9 @@ package struct ShardEnvironment: Sendable {
     /// the cache.
     var keptBytesPerLoop: Int?
     package var openFiles = OpenFileCache(limit: BrokerSettings().maxOpenSegmentFiles)
-    package var diskBudget = DiskBudget(bytesPerSecond: BrokerSettings().backgroundBytesPerSecond)
+    package var diskBudget = DiskBudget(
+        bytesPerSecond: BrokerSettings().options.backgroundBytesPerSecond
+    )
     /// To ask the other nodes; `nil` where there are none.
     package var calls: @Sendable () -> (any NodeCalls)? = { nil }
     package var stateMemory = StateMemory()

@@ -12,6 +12,7 @@ import Platform
 import SchemaRegistry
 import Schemas
 import Security
+import ServerDefaults
 
 /// Who asks the registry.
 package struct RegistryCaller: Sendable {
@@ -70,7 +71,7 @@ package actor RegistryService: LoopActor {
         makeWorker: @escaping @Sendable (_ name: String) -> Worker
     ) {
         let metadata = cluster.metadata
-        let memoryBytes = (settings.stateBytes ?? settings.memoryBytes) / 4
+        let memoryBytes = (settings.stateBytes ?? settings.options.memoryBytes) / 4
         loop = metadata.loop
         (self.audit, self.clusterID) = (audit, clusterID)
         owner = SchemasTopicOwner(

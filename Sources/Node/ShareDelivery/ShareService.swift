@@ -2,6 +2,7 @@ import ControlPlane
 import NodeCore
 import Partitions
 import Platform
+import ServerDefaults
 
 /// Share delivery on one node: docs/internals/share-groups.md.
 package final class ShareService: Sendable {
@@ -25,7 +26,7 @@ package final class ShareService: Sendable {
         let (environment, metadata) = (cluster.environment, cluster.metadata)
         let sink = DeadLetterSink(cluster, staticConfigs: settings.brokerConfigs, metrics: metrics)
         let hold = ArchiveHold(clock: cluster.loop.clock)
-        let samples = ShareMetrics(in: metrics, maxSeries: settings.maxMetricSeries)
+        let samples = ShareMetrics(in: metrics, maxSeries: settings.options.maxMetricSeries)
         configurations = ShareConfigurations(
             published: environment.published,
             staticConfigs: settings.brokerConfigs
@@ -59,7 +60,7 @@ package final class ShareService: Sendable {
         self.shards = shards
         archiveHold = hold
         sessions = ShareSessions(
-            limit: settings.maxShareSessions,
+            limit: settings.options.maxShareSessions,
             memory: environment.stateMemory.shareDelivery,
             shards: shards,
             metrics: metrics

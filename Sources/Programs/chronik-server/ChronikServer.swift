@@ -7,6 +7,7 @@ import Links
 import NodeCore
 import ObjectStorage
 import Platform
+import ServerDefaults
 
 /// The broker's process: reads what it is told, runs a node, and ends when it is asked to.
 @main
@@ -93,8 +94,8 @@ enum ChronikServer {
         let files = RealPlatform.raiseFileLimit()
         // The other half is for the other nodes, the admin server, the log and segments.
         settings.broker.connectionFiles = files / 2
-        if settings.broker.maxConnections > files / 2 {
-            settings.broker.maxConnections = files / 2
+        if settings.broker.options.maxConnections > files / 2 {
+            settings.broker.options.maxConnections = files / 2
             log.warning(
                 "the process may open few files, and clients get half of them; raise the hard limit"
                     + " (ulimit -Hn)",

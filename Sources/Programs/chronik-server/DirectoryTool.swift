@@ -3,6 +3,7 @@ import Glibc
 import Inspection
 import ObjectStorage
 import Platform
+import ServerDefaults
 
 /// Runs `inspect`, `repair` or `recover` on the real disk.
 enum DirectoryTool {
@@ -72,8 +73,8 @@ enum DirectoryTool {
         let configuration = command.configuration
         var defaults = DirectoryInspection.Defaults()
         defaults.nodeID = Int32(configuration.nodeID)
-        defaults.offsetsPartitions = Int32(configuration.offsetsTopicPartitions)
-        defaults.transactionPartitions = Int32(configuration.transactionTopicPartitions)
+        defaults.offsetsPartitions = configuration.broker.offsetsPartitions
+        defaults.transactionPartitions = configuration.broker.transactionPartitions
         defaults.hasPeers = command.hasPeers
         defaults.generator = platform.makeGenerator()
         let (path, files) = (configuration.dataDirectory, platform.files)

@@ -8,6 +8,7 @@ import NodeCore
 import Operations
 import Platform
 import Security
+import ServerDefaults
 
 /// The life of the process's node: started once, stopped once, on the first event loop.
 actor NodeLifecycle: LoopActor, MembershipObserver {
@@ -116,9 +117,9 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
                     "data-dir": settings.broker.dataDirectory, "cluster": node.clusterID,
                     "admin": admin.map { "\($0.server.address)" } ?? "none",
                     "schema-registry": registry.map { "\($0.server.address)" } ?? "none",
-                    "max-connections": "\(settings.broker.maxConnections)",
+                    "max-connections": "\(settings.broker.options.maxConnections)",
                     "event-loops": "\(platform.loops.count)",
-                    "memory-bytes": "\(settings.broker.memoryBytes)",
+                    "memory-bytes": "\(settings.broker.options.memoryBytes)",
                     "milliseconds": "\(took)",
                 ]
             )

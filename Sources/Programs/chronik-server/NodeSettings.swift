@@ -13,8 +13,11 @@ import ServerDefaults
 import TLS
 import WriteAheadLog
 
-/// Turns the configuration into what the node's parts take.
+/// Gives the node the option structs, and derives the settings that need a conversion.
 enum NodeSettings {
+    /// A shorter interval between periodic checks is accepted and reported, but not used.
+    private static let minCheckMilliseconds: Int64 = 100
+
     static func make(_ configuration: ServerConfiguration) -> Node.Settings {
         let wal = WALConfiguration(
             directory: configuration.dataDirectory + "/wal",
@@ -29,9 +32,7 @@ enum NodeSettings {
             groups: groups(configuration)
         )
         settings.version = ChronikServer.version
-        settings.links.syncIntervalMilliseconds = Int64(
-            configuration.links.syncIntervalMilliseconds
-        )
+        settings.links.options = configuration.links
         if configuration.isTrial {
             // Its open admin port must not make the node connect to addresses of a caller's choice.
             settings.links.refusal =
@@ -39,7 +40,11 @@ enum NodeSettings {
                 + " `chronik-server start`"
         }
         settings.rack = configuration.rack
-        settings.transactions = transactions(configuration)
+        settings.transactions.options = configuration.transactions
+        settings.transactions.options.expirationCheckInterval = max(
+            minCheckMilliseconds,
+            configuration.transactions.expirationCheckInterval
+        )
         return settings
     }
 
@@ -47,16 +52,17 @@ enum NodeSettings {
         _ configuration: ClusterConfiguration
     ) throws(ConfigurationError) -> Node.Settings {
         var settings = make(configuration.server)
+        let cluster = configuration.server.cluster
         settings.cluster = ClusterSettings(
             clusterID: configuration.name,
             nodes: configuration.nodes.map { .init(id: Int32($0.id), raft: $0.raftAddress) },
             raftListen: configuration.raftListenAddress,
             raftAdvertised: configuration.raftAdvertisedAddress,
             defaultReplicationFactor: Int16(configuration.defaultReplicationFactor),
-            raft: raft(configuration)
+            raft: raft(cluster)
         )
         let origins = configuration.server.origins
-        let seeds = configuration.server.cluster.seeds ?? []
+        let seeds = cluster.seeds ?? []
         settings.cluster?.seeds = seeds
         settings.cluster?.expectedID = origins["cluster.name"] == nil ? nil : configuration.name
         settings.cluster?.isNamed = origins["cluster.name"] != nil
@@ -71,13 +77,13 @@ enum NodeSettings {
             scopes: [.server, .cluster]
         )
         settings.cluster?.metadataAcknowledgement =
-            configuration.metadataAcks == .leader ? .leader : .quorum
-        settings.cluster?.replacesEmptyDisk = configuration.server.cluster.replacesEmptyDisk
-        settings.cluster?.proxiesProduces = configuration.producesAreProxied
-        let secrets = try configuration.server.cluster.secret.read()
-        let isRequired = configuration.server.cluster.secret.isRequired
+            cluster.metadataAcks == .leader ? .leader : .quorum
+        settings.cluster?.replacesEmptyDisk = cluster.replacesEmptyDisk
+        settings.cluster?.proxiesProduces = cluster.producesAreProxied
+        let secrets = try cluster.secret.read()
+        let isRequired = cluster.secret.isRequired
         let secret = secrets.isEmpty ? nil : SharedSecret(secrets, isRequired: isRequired)
-        let isFramed = configuration.transport == .framed
+        let isFramed = cluster.transport == .framed
         settings.cluster?.admitsByCertificate =
             configuration.tls == nil || !configuration.server.authenticationIsOn
             || secret?.isRequired == true
@@ -117,20 +123,25 @@ enum NodeSettings {
         )
     }
 
-    private static func raft(_ configuration: ClusterConfiguration) -> RaftConfig {
+    private static func raft(_ cluster: Configuration.ClusterSettings) -> RaftConfig {
         var raft = RaftConfig()
-        raft.tickMilliseconds = configuration.heartbeatIntervalMilliseconds
+        raft.tickMilliseconds = cluster.heartbeatIntervalMilliseconds
         raft.heartbeatTicks = 1
         raft.electionTicks =
-            configuration.electionTimeoutMilliseconds / configuration.heartbeatIntervalMilliseconds
-        raft.snapshotBytesPerSecond = configuration.snapshotBytesPerSecond ?? .max
-        raft.maxSnapshotsSent = configuration.snapshotTransfers
-        raft.maxSnapshotsReceived = configuration.snapshotTransfers
+            cluster.electionTimeoutMilliseconds / cluster.heartbeatIntervalMilliseconds
+        raft.snapshotBytesPerSecond =
+            cluster.snapshotBytesPerSecond == -1 ? .max : cluster.snapshotBytesPerSecond
+        raft.maxSnapshotsSent = cluster.snapshotTransfers
+        raft.maxSnapshotsReceived = cluster.snapshotTransfers
         return raft
     }
 
     private static func broker(_ configuration: ServerConfiguration) -> BrokerSettings {
         var broker = BrokerSettings()
+        broker.options = configuration.broker
+        broker.connection.options = configuration.connection
+        broker.authorization = configuration.authorization
+        broker.protection = configuration.protection
         broker.listeners = configuration.listeners
         broker.isTrial = configuration.isTrial
         broker.dataDirectory = configuration.dataDirectory
@@ -139,65 +150,29 @@ enum NodeSettings {
         {
             broker.maxFeatureLevel = min(level, .newest)
         }
-        broker.autoCreateTopics = configuration.autoCreateTopics
-        broker.defaultPartitions = Int32(configuration.numPartitions)
-        broker.offsetsPartitions = Int32(configuration.offsetsTopicPartitions)
-        broker.transactionPartitions = Int32(configuration.transactionTopicPartitions)
-        broker.memoryBytes = configuration.memoryBytes
-        broker.maxConnections = configuration.maxConnections
         broker.addressLimits.connections = configuration.listenerOptions.maxConnectionsPerAddress
         for limit in configuration.listenerOptions.addressLimits ?? [] {
             broker.addressLimits.overrides[limit.host] = limit.connections
         }
-        broker.maxIdleMilliseconds = Int64(configuration.connectionsMaxIdleMilliseconds)
-        broker.retentionCheckMilliseconds = Int64(configuration.logRetentionCheckMilliseconds)
-        broker.maxMetricSeries = configuration.metricsMaxSeries
-        broker.maxClientMetricSeries = configuration.metricsMaxClientSeries
-        broker.telemetryMaxBytes = configuration.telemetryMaxBytes
-        broker.scrubIntervalMilliseconds = Int64(configuration.logScrubIntervalMilliseconds)
-        broker.backgroundBytesPerSecond = configuration.logBackgroundBytesPerSecond
         broker.segmentWrites.mode = SegmentWriteMode(rawValue: configuration.logSegmentWriteMode)
         broker.directWrites.prefersWALWhileIdle = broker.segmentWrites.mode == nil
-        broker.producerEvictionIdleMilliseconds = Int64(
-            configuration.producerIDEvictionIdleMilliseconds
-        )
-        broker.producerExpirationMilliseconds = Int64(
-            configuration.producerIDExpirationMilliseconds
-        )
-        broker.cleaner.backoffMilliseconds = Int64(
-            max(100, configuration.cleanerBackoffMilliseconds)
+        broker.cleaner.backoffMilliseconds = max(
+            minCheckMilliseconds,
+            Int64(configuration.cleanerBackoffMilliseconds)
         )
         broker.cleaner.keyMapBytes = configuration.keyMapBytes
-        broker.fetchSessionSlots = configuration.fetchSessionCacheSlots
-        broker.maxShareSessions = configuration.groupOptions.maxShareSessions
-        broker.fetchMaxBytes = configuration.fetchMaxBytes
-        broker.connection.maxRequestBytes = configuration.requestMaxBytes
-        broker.connection.maxInFlightRequests = configuration.connectionMaxInFlightRequests
-        broker.authorization.isEnabled = configuration.authorization.isEnabled
-        broker.authorization.superUsers = configuration.authorization.superUsers ?? []
-        broker.authorization.allowsEveryoneWithoutAcls =
-            configuration.authorization.allowsEveryoneWithoutAcls
-        protect(&broker.protection, as: configuration)
+        broker.waivedProtections = waivedProtections(configuration)
         broker.brokerConfigs = givenDefaults(configuration)
         broker.reported = ReportedSettings.make(configuration, scopes: [.server])
         return broker
     }
 
-    private static func protect(
-        _ settings: inout ProtectionSettings,
-        as configuration: ServerConfiguration
-    ) {
-        let options = configuration.protection
-        settings.allowsTopicDeletion = options.allowsTopicDeletion
-        settings.allowsInternalTopicDeletion = options.allowsInternalTopicDeletion
-        settings.internalReplicas[.consumerOffsets] = options.offsetsReplicas
-        settings.internalReplicas[.transactionState] = options.transactionReplicas
-        settings.unmet = options.unmet
-        if configuration.given["delete.topic.enable"] == "true" {
-            settings.waived.insert(.noTopicDeletion)
-        }
-        if options.allowsAnonymousClients { settings.waived.insert(.login) }
-        if configuration.given["authorization.enable"] == "false" { settings.waived.insert(.acls) }
+    private static func waivedProtections(_ configuration: ServerConfiguration) -> Set<Protection> {
+        var waived: Set<Protection> = []
+        if configuration.given["delete.topic.enable"] == "true" { waived.insert(.noTopicDeletion) }
+        if configuration.protection.allowsAnonymousClients { waived.insert(.login) }
+        if configuration.given["authorization.enable"] == "false" { waived.insert(.acls) }
+        return waived
     }
 
     /// The settings of topics, groups and undo that were given, by the names that brokers report.
@@ -215,31 +190,13 @@ enum NodeSettings {
 
     private static func groups(_ configuration: ServerConfiguration) -> GroupSettings {
         var groups = GroupSettings()
-        groups.initialRebalanceDelay = Int64(configuration.groupInitialRebalanceDelayMilliseconds)
-        groups.minSessionTimeout = Int64(configuration.groupMinSessionTimeoutMilliseconds)
-        groups.maxSessionTimeout = Int64(configuration.groupMaxSessionTimeoutMilliseconds)
-        groups.maxGroupSize = configuration.groupMaxSize
-        groups.offsetMetadataMaxBytes = configuration.offsetMetadataMaxBytes
-        groups.offsetsRetention = Int64(configuration.offsetsRetentionMilliseconds)
-        groups.retentionCheckInterval = Int64(
-            max(100, configuration.offsetsRetentionCheckMilliseconds)
+        groups.options = configuration.groups
+        groups.options.retentionCheckInterval = max(
+            minCheckMilliseconds,
+            configuration.groups.retentionCheckInterval
         )
         groups.consumer = consumerGroups(configuration)
         return groups
-    }
-
-    private static func transactions(_ configuration: ServerConfiguration) -> TransactionSettings {
-        var transactions = TransactionSettings()
-        transactions.maxTimeout = Int64(configuration.transactionMaxTimeoutMilliseconds)
-        transactions.idExpiration = Int64(configuration.transactionalIDExpirationMilliseconds)
-        transactions.expirationCheckInterval = Int64(
-            max(100, configuration.transactionalIDCheckMilliseconds)
-        )
-        transactions.maxHold = Int64(configuration.transactionMaxHoldMilliseconds)
-        transactions.maxIDs = configuration.transactionMaxIDs
-        transactions.maxOpenTransactions = configuration.transactionMaxOpen
-        transactions.maxPartitionsPerTransaction = configuration.transactionMaxPartitions
-        return transactions
     }
 
     private static func consumerGroups(

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
@@ -414,7 +415,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
     @Test func `offsets are kept while subscribed, and for the retention after the last member`()
         throws
     {
-        let retention = coordinator.settings.offsetsRetention
+        let retention = coordinator.settings.options.offsetsRetention
         coordinator.askToCommit([("t", 0, 5), ("u", 0, 5)])
         try coordinator.ask(.join("a"))
         coordinator.pass(retention + 1)

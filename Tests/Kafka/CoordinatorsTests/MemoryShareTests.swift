@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @Suite struct MemoryShareTests {
@@ -71,7 +72,7 @@ import Testing
         #expect(codes[40] == success && codes[69] == .policyViolation && !share.isFull)
         #expect(try harness.call(.end(.commit, producer, .original)).code == success)
         _ = try harness.begin(.epochPerTransaction)
-        harness.pass(harness.settings.idExpiration)
+        harness.pass(harness.settings.options.idExpiration)
         harness.removeExpired()
         harness.settle()
         #expect(try harness.call(request, for: "id69").code == success)

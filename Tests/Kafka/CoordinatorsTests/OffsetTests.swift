@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @testable import Coordinators
@@ -136,7 +137,7 @@ import Testing
     }
 
     @Test func `metadata has a limit`() throws {
-        let limit = coordinator.settings.offsetMetadataMaxBytes
+        let limit = coordinator.settings.options.offsetMetadataMaxBytes
         let most = String(repeating: "x", count: limit)
         let fits = coordinator.askToCommit([("t", 0, 5)], metadata: most)
         #expect(try coordinator.commitCodes(fits) == [ErrorCode.none])

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 /// What clients are answered while a group rebalances.
@@ -31,7 +32,7 @@ import Testing
     }
 
     @Test func `a full group takes back the member id it gave out`() throws {
-        let coordinator = Coordinator { $0.maxGroupSize = 1 }
+        let coordinator = Coordinator { $0.options.maxGroupSize = 1 }
         let ids = try (0..<2).map { _ in
             try coordinator.joined(coordinator.join(JoiningMember(version: 5))).memberId
         }

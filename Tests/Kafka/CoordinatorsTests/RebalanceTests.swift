@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @Suite struct RebalanceTests {
@@ -176,7 +177,7 @@ import Testing
     }
 
     @Test func `a full group takes nobody more, but lets members come back`() throws {
-        let coordinator = Coordinator { $0.maxGroupSize = 2 }
+        let coordinator = Coordinator { $0.options.maxGroupSize = 2 }
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         for version: Int16 in [3, 9] {
             let third = coordinator.join(JoiningMember(version: version))
@@ -191,7 +192,7 @@ import Testing
 
     /// An id whose owner never learned of it must not keep that one out.
     @Test func `of those that were given an id the first to come back are in`() throws {
-        let coordinator = Coordinator { $0.maxGroupSize = 2 }
+        let coordinator = Coordinator { $0.options.maxGroupSize = 2 }
         let ids = try (0..<3).map { _ in
             let response = try coordinator.joined(coordinator.join(JoiningMember(version: 9)))
             #expect(response.code == .memberIdRequired)

@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 /// Members, offsets, failures and changes of the lead in random order.
@@ -29,7 +30,7 @@ private final class RandomRun {
     init(seed: UInt64) {
         random = DrawnNumbers(state: seed)
         writesFail = seed % 3 == 0
-        coordinator = Coordinator(delay: seed % 2 == 0 ? 0 : 1_000) { $0.maxGroupSize = 5 }
+        coordinator = Coordinator(delay: seed % 2 == 0 ? 0 : 1_000) { $0.options.maxGroupSize = 5 }
         coordinator.commitsAtOnce = false
     }
 

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 /// Where share groups start without members.
@@ -105,7 +106,7 @@ import Testing
 
     @Test func `a group without members outlasts the retention of offsets`() throws {
         try coordinator.startShareGroup()
-        coordinator.pass(2 * coordinator.settings.offsetsRetention)
+        coordinator.pass(2 * coordinator.settings.options.offsetsRetention)
         coordinator.take(
             coordinator.shard.removeExpired(image: coordinator.image, now: coordinator.now)
         )

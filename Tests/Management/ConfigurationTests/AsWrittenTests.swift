@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 import Testing
 
 @testable import Configuration
@@ -115,7 +116,7 @@ import Testing
             toml: "[log.retention]\nhours = '90m'"
         ).server
         #expect(server.retentionMilliseconds == 5_400_000 && server.segmentMilliseconds == 500)
-        #expect(server.offsetsRetentionMilliseconds == 90_000)
+        #expect(server.groups.offsetsRetention == 90_000)
         #expect(server.given["log.retention.ms"] == "5400000")
         #expect(Parsed.refusal { try Parsed("standalone --log-roll-hours 0") } != "")
     }
@@ -132,7 +133,8 @@ import Testing
                 """
         ).server
         #expect(
-            server.logLevel == .warning && server.logFormat == .json && !server.autoCreateTopics
+            server.logLevel == .warning && server.logFormat == .json
+                && !server.broker.autoCreateTopics
         )
         #expect(server.timestampType == "LogAppendTime" && server.adminAddress == AdminAddress.none)
         #expect(server.cluster.transport == .grpc && !server.cluster.producesAreProxied)
@@ -158,12 +160,12 @@ import Testing
     @Test(arguments: [(64 << 30, 1024), (1 << 30, 256), (1_000_000_000, 238), (200 << 20, 64)])
     func `memory is a quarter of the cgroup's limit`(_ limit: Int, _ mebibytes: Int) throws {
         let parsed = try Parsed(memoryLimit: limit)
-        #expect(parsed.server.memoryBytes == mebibytes << 20 && parsed.warnings.isEmpty)
+        #expect(parsed.server.broker.memoryBytes == mebibytes << 20 && parsed.warnings.isEmpty)
     }
 
     @Test func `memory that is set stays, with a warning when it cannot fit`() throws {
         let parsed = try Parsed("standalone --memory-bytes 2Gi", memoryLimit: 1 << 30)
-        #expect(parsed.server.memoryBytes == 2 << 30)
+        #expect(parsed.server.broker.memoryBytes == 2 << 30)
         #expect(parsed.warnings.first?.hasPrefix("memory.bytes is 2GiB and the cgroup") == true)
     }
 

@@ -103,8 +103,11 @@ private let threeNodes = """
         #expect("\(given.kafkaListenAddress)" == "0.0.0.0:9092")
         #expect(given.server.dataDirectory == "/var/lib/chronik")
         #expect(given.defaultReplicationFactor == 3 && given.minInSyncReplicas == 2)
-        #expect(given.transport == .framed && given.metadataAcks == .quorum && given.tls == nil)
-        #expect(given.snapshotBytesPerSecond == 100 << 20)
+        #expect(
+            given.server.cluster.transport == .framed
+                && given.server.cluster.metadataAcks == .quorum && given.tls == nil
+        )
+        #expect(given.server.cluster.snapshotBytesPerSecond == 100 << 20)
     }
 
     @Test func `the older spelling says the same`() throws {
@@ -213,7 +216,7 @@ private let threeNodes = """
                     environment: environment
                 )
             else { throw ConfigurationError("no cluster") }
-            return given.metadataAcks
+            return given.server.cluster.metadataAcks
         }
         #expect(try acks(["CHRONIK_USE_METADATA_WAL": "true"]) == .leader)
         #expect(try acks(["CHRONIK_USE_METADATA_WAL": "false"]) == .quorum)
@@ -243,7 +246,7 @@ private let threeNodes = """
         }
         let (again, _) = try cluster("start", file: text)
         let (first, _) = try cluster("start", "--raft-transport=grpc", file: threeNodes)
-        #expect(again.nodes == first.nodes && again.transport == .grpc)
+        #expect(again.nodes == first.nodes && again.server.cluster.transport == .grpc)
         #expect(again.raftListenAddress == first.raftListenAddress)
     }
 }

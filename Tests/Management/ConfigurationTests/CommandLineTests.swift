@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 import Testing
 
 @testable import Configuration
@@ -83,7 +84,7 @@ private func errors(
         #expect(given.dataDirectory == "/var/lib/chronik")
         #expect(given.walProfile == "ultra")
         #expect(given.advertisedAddress?.host == "kafka.example")
-        #expect(given.numPartitions == 4)
+        #expect(given.broker.defaultPartitions == 4)
     }
 
     @Test func `the strongest layer wins`() throws {
@@ -97,9 +98,9 @@ private func errors(
             environment: environment,
             file: file
         )
-        #expect(given.numPartitions == 2)
+        #expect(given.broker.defaultPartitions == 2)
         #expect(given.nodeID == 3)
-        #expect(given.maxConnections == 4)
+        #expect(given.broker.maxConnections == 4)
         #expect(given.origins["num.partitions"] == .file("chronik.toml", line: 1))
         #expect(given.origins["node.id"] == .environment("CHRONIK_NODE_ID"))
         #expect(given.origins["max.connections"] == .option("--max-connections"))
@@ -134,8 +135,8 @@ private func errors(
 
     @Test func `a flag alone means true, and takes a boolean`() throws {
         #expect(try configuration("--unsafe-no-fsync").noFsync)
-        #expect(try !configuration("--auto-create-topics-enable", "false").autoCreateTopics)
-        #expect(try !configuration("--auto-create-topics-enable=false").autoCreateTopics)
+        #expect(try !configuration("--auto-create-topics-enable", "false").broker.autoCreateTopics)
+        #expect(try !configuration("--auto-create-topics-enable=false").broker.autoCreateTopics)
         #expect(errors("standalone", "--unsafe-no-fsync=maybe").count == 1)
     }
 

@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Security
+import ServerDefaults
 import Testing
 
 @testable import Configuration

@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 import Testing
 
 @testable import Configuration
@@ -60,7 +61,8 @@ import Testing
         )
         let server = parsed.server
         #expect(
-            server.nodeID == 7 && server.dataDirectory == "/var/lib/a" && server.numPartitions == 3
+            server.nodeID == 7 && server.dataDirectory == "/var/lib/a"
+                && server.broker.defaultPartitions == 3
         )
         #expect("\(server.listenAddress)" == "0.0.0.0:9192")
         #expect(server.advertisedAddress == SocketAddress(host: "kafka", port: 9192))
@@ -145,7 +147,8 @@ import Testing
         )
         let server = parsed.server
         #expect(
-            server.nodeID == 5 && server.numPartitions == 4 && server.retentionMilliseconds == -1
+            server.nodeID == 5 && server.broker.defaultPartitions == 4
+                && server.retentionMilliseconds == -1
         )
         #expect(server.listeners.map { "\($0.address)" } == ["0.0.0.0:9092", "0.0.0.0:19092"])
         #expect(server.advertisedAddress == SocketAddress(host: "localhost", port: 9092))

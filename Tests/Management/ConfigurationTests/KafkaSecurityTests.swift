@@ -1,4 +1,5 @@
 import Security
+import ServerDefaults
 import Testing
 
 @testable import Configuration

@@ -1,3 +1,4 @@
+import ServerDefaults
 import Testing
 
 @testable import Configuration

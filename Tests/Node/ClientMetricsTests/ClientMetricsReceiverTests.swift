@@ -3,6 +3,7 @@ import Compression
 import KafkaProtocol
 import KafkaWire
 import NodeCore
+import ServerDefaults
 import Testing
 
 @testable import ClientMetrics
@@ -85,7 +86,7 @@ import Testing
         codec: Codec
     ) {
         let fitting = Array(repeating: Payloads.gauge("g", 5), count: 100)
-        let node = ReceivingNode { $0.telemetryMaxBytes = Payloads.push(fitting).count }
+        let node = ReceivingNode { $0.options.telemetryMaxBytes = Payloads.push(fitting).count }
         let client = node.client()
         let code = client.push(fitting + fitting, as: codec) {
             #expect(codec == .none || $0.payload.count < node.receiver.maxPushBytes)
@@ -133,7 +134,7 @@ import Testing
     }
 
     @Test func `a client with many series does not displace the others`() {
-        let node = ReceivingNode { $0.maxClientMetricSeries = 10 }
+        let node = ReceivingNode { $0.options.maxClientMetricSeries = 10 }
         #expect(node.client("a").push((0..<50).map { Payloads.gauge("g\($0)", 1) }) == .none)
         #expect(node.client("b").push((0..<3).map { Payloads.gauge("g\($0)", 2) }) == .none)
         #expect(node.values("metric_value").sorted() == [1, 1, 1, 1, 1, 1, 1, 2, 2, 2])

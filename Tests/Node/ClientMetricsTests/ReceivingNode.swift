@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaWire
 import NodeCore
 import Platform
+import ServerDefaults
 import Synchronization
 
 @testable import ClientMetrics
@@ -34,7 +35,11 @@ struct ReceivingNode {
             clock: clock,
             generator: SeededGenerator(seed: 1)
         )
-        series = ClientSeries(of: receiver, maxSeries: settings.maxClientMetricSeries, in: registry)
+        series = ClientSeries(
+            of: receiver,
+            maxSeries: settings.options.maxClientMetricSeries,
+            in: registry
+        )
         set("all", ["metrics": "*", "interval.ms": "1000"])
     }
 

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 
 /// The groups of one partition of `__consumer_offsets`: routes each request and record to the
 /// ``OffsetStore`` or to the group's membership protocol.
@@ -534,7 +535,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool = { _, _ in true }
     ) -> GroupEffects {
         var effects = GroupEffects()
-        let retention = context.image().offsetsRetention ?? context.settings.offsetsRetention
+        let retention =
+            context.image().offsetsRetention ?? context.settings.options.offsetsRetention
         for id in context.names.sorted where !offsets.hasCommitsUnderWay(of: id) {
             guard !context.decisions.isWriting(id), let usage = usage(of: id) else { continue }
             let records = offsets.expired(

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Platform
+import ServerDefaults
 
 /// The transactional ids of one partition of `__transaction_state`.
 ///
@@ -130,7 +131,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             return effects
         }
         progress.held.append(
-            .init(request: request, token: token, deadline: now + settings.maxHold)
+            .init(request: request, token: token, deadline: now + settings.options.maxHold)
         )
         if progress.phase == .idle { advance(progress, &effects, now: now) }
         nextDeadline = min(nextDeadline, progress.nextDeadline)
@@ -305,7 +306,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     /// Removes the ids that have no open transaction and were not used for `idExpiration`.
     package func removeExpired(image: MetadataImage, now: Int64) -> Effects {
         var effects = Effects()
-        let limit = wallMilliseconds() - settings.idExpiration
+        let limit = wallMilliseconds() - settings.options.idExpiration
         let expired = transactions.filter { id, metadata in
             metadata.updateTimestamp <= limit && inProgress[id] == nil
         }
@@ -423,9 +424,9 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             settings: settings,
             timestamp: wallMilliseconds(),
             freshID: freshID,
-            mayCreateID: transactions.count + uncommittedIDs.count < settings.maxIDs,
+            mayCreateID: transactions.count + uncommittedIDs.count < settings.options.maxIDs,
             mayOpenTransaction: open.contains(progress.id)
-                || open.count < settings.maxOpenTransactions
+                || open.count < settings.options.maxOpenTransactions
         )
         while let held = progress.held.first, batch.latest?.state.isPrepared != true {
             let reply: TransactionReply

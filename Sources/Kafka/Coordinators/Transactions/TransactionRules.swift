@@ -1,5 +1,6 @@
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 
 #if CHRONIK_PLANT
 import Platform
@@ -36,7 +37,7 @@ struct TransactionRules {
             return .invalidRequest
         }
         guard case .initialize(let timeout, _) = request else { return nil }
-        return timeout > 0 && Int64(timeout) <= settings.maxTimeout
+        return timeout > 0 && Int64(timeout) <= settings.options.maxTimeout
             ? nil : .invalidTransactionTimeout
     }
 
@@ -121,7 +122,9 @@ struct TransactionRules {
         if let code = metadata.mismatch(with: producer) { return .reply(TransactionReply(code)) }
         let added = Array(Set(partitions.filter { !metadata.contains($0) }))
         if metadata.state == .ongoing && added.isEmpty { return .reply(TransactionReply(.none)) }
-        guard metadata.partitions.count + added.count <= settings.maxPartitionsPerTransaction else {
+        guard
+            metadata.partitions.count + added.count <= settings.options.maxPartitionsPerTransaction
+        else {
             return .exceeds(.partitions)
         }
         guard mayOpenTransaction else { return .exceeds(.openTransactions) }

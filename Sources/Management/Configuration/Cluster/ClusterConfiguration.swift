@@ -1,13 +1,13 @@
 import Platform
 import Security
 
-/// Everything a node of a cluster is started with: checked, and nothing left to be derived.
+/// The checked configuration of a node of a cluster, with its addresses and defaults resolved.
 package struct ClusterConfiguration: Sendable {
     /// A voter of the metadata group, as others reach it.
     package struct Node: Sendable, Equatable {
         package var id: Int
         package var raftAddress: SocketAddress
-        /// Known beforehand of those in the file; every broker also registers its own.
+        /// Set only for nodes listed in the file; every broker also registers its own address.
         package var kafkaAddress: SocketAddress?
         package var rack: String?
     }
@@ -22,20 +22,11 @@ package struct ClusterConfiguration: Sendable {
     package var raftListenAddress: SocketAddress
     package var raftAdvertisedAddress: SocketAddress
 
-    package var transport: RaftTransportKind
-    package var electionTimeoutMilliseconds: Int
-    package var heartbeatIntervalMilliseconds: Int
-    /// `nil` for no limit.
-    package var snapshotBytesPerSecond: Int?
-    package var snapshotTransfers: Int
     package var tls: KeyStoreOptions?
-
-    package var metadataAcks: MetadataAcks
-    package var producesAreProxied: Bool
     package var defaultReplicationFactor: Int
     package var minInSyncReplicas: Int
 
-    /// What any server is told: directory, log, limits, topics, admin.
+    /// The values of all settings.
     package var server: ServerConfiguration
 
     /// The other nodes, by id.

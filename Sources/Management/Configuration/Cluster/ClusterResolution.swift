@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// Makes a ``ClusterConfiguration`` of settings and `[[nodes]]`, or says why none can be made.
 struct ClusterResolution {
@@ -377,15 +378,7 @@ struct ClusterResolution {
             kafkaListenAddress: configuration.listenAddress,
             raftListenAddress: raft,
             raftAdvertisedAddress: advertised,
-            transport: cluster.transport,
-            electionTimeoutMilliseconds: cluster.electionTimeoutMilliseconds,
-            heartbeatIntervalMilliseconds: cluster.heartbeatIntervalMilliseconds,
-            snapshotBytesPerSecond: cluster.snapshotBytesPerSecond == -1
-                ? nil : cluster.snapshotBytesPerSecond,
-            snapshotTransfers: cluster.snapshotTransfers,
             tls: tls,
-            metadataAcks: cluster.metadataAcks,
-            producesAreProxied: cluster.producesAreProxied,
             defaultReplicationFactor: factor,
             minInSyncReplicas: least,
             server: configuration

@@ -108,8 +108,7 @@ extension ServerSettings {
                     placeholder: "NAME",
                     allowed: "the name of a listener",
                     parse: { ListenerAddress.name($0) },
-                    text: { $0 },
-                    plain: { $0 }
+                    text: { $0 }
                 ),
                 "Listener whose key and trust stores the nodes use, in place of those files; else Kafka's listener for brokers or controllers, if it has TLS."
             ),

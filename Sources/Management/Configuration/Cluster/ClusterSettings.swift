@@ -76,7 +76,6 @@ extension ValueType<[ClusterPeer]> {
             return !peers.isEmpty && peers.count == parts.count ? peers : nil
         },
         text: { $0.map(\.description).joined(separator: ",") },
-        plain: { $0.map(\.description).joined(separator: ",") },
         form: .list
     )
 }
@@ -93,7 +92,6 @@ extension ValueType<[SocketAddress]> {
             return !seeds.isEmpty && seeds.count == parts.count ? seeds : nil
         },
         text: { $0.map(\.description).joined(separator: ",") },
-        plain: { $0.map(\.description).joined(separator: ",") },
         form: .list
     )
 }
@@ -105,8 +103,7 @@ extension ValueType where Value: RawRepresentable<String> & CaseIterable {
             placeholder: names.joined(separator: "|"),
             allowed: "one of \(names.joined(separator: ", "))",
             parse: { Value(rawValue: $0.lowercased()) },
-            text: { $0.rawValue },
-            plain: { $0.rawValue }
+            text: { $0.rawValue }
         )
     }
 }
@@ -121,8 +118,7 @@ extension ValueType<String> {
             }
             return !hasControls && (1...1024).contains(text.utf8.count) ? text : nil
         },
-        text: { $0 },
-        plain: { $0 }
+        text: { $0 }
     )
 
     /// A name that goes into headers, paths and log lines as it is.
@@ -141,7 +137,6 @@ extension ValueType<String> {
             }
             return isName && (1...64).contains(text.utf8.count) ? text : nil
         },
-        text: { $0 },
-        plain: { $0 }
+        text: { $0 }
     )
 }

@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// A key of a properties file, or a `KAFKA_*` variable, that is no setting here.
 struct KafkaOnlyKey {

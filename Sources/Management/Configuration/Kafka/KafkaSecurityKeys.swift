@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// Gives effect to Kafka's keys of security that are no settings here.
 struct KafkaSecurityKeys {

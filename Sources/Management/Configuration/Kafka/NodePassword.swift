@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// The password with which Kafka's controllers or brokers log in to each other.
 ///
@@ -58,7 +59,7 @@ struct NodePassword {
 
     private func mayDoEverything(_ user: String) -> Bool {
         let acls = configuration.authorization
-        return !acls.isEnabled || acls.superUsers?.contains(Principal(user: user)) == true
+        return !acls.isEnabled || acls.superUsers.contains(Principal(user: user))
     }
 
     /// The letters and digits that are neither the user's name nor a word of examples.

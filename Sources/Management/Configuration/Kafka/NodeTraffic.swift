@@ -1,4 +1,5 @@
 import Security
+import ServerDefaults
 
 /// What Kafka's keys ask of the traffic between brokers and controllers, which here is all on
 /// `raft.addr`.

@@ -1,5 +1,6 @@
 import Platform
 import Security
+import ServerDefaults
 
 /// Finds the keys of Kafka that ask to protect data, secrecy or availability, where this node would not.
 ///
@@ -66,10 +67,10 @@ struct UnmetProtections {
         case "cordoned.log.dirs":
             return "cannot keep new partitions off this node; remove it, and decommission the node"
         case "log.cleaner.io.max.bytes.per.second":
-            let rate = configuration.logBackgroundBytesPerSecond
+            let rate = configuration.broker.backgroundBytesPerSecond
             return excess(over: value, of: "log.background.bytes.per.second", rate)
         case "queued.max.request.bytes":
-            return excess(over: value, of: "memory.bytes", configuration.memoryBytes)
+            return excess(over: value, of: "memory.bytes", configuration.broker.memoryBytes)
         default:
             // Kafka's defaults, which mean no limit.
             guard value != "\(Int32.max)", value != "\(Int64.max)" else { return nil }

@@ -53,7 +53,6 @@ extension ValueType {
                 return isWhole ? items : nil
             },
             text: { $0.map(text).joined(separator: ",") },
-            plain: { $0.map(text).joined(separator: ",") },
             form: .list
         )
     }
@@ -72,7 +71,6 @@ extension ValueType<[ListenerAddress]> {
             return named.parse(text).flatMap { $0.count <= ListenerAddress.maxCount ? $0 : nil }
         },
         text: shortest,
-        plain: shortest,
         form: .listeners
     )
 

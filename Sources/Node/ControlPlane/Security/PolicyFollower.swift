@@ -1,6 +1,7 @@
 import ClusterMetadata
 import NodeCore
 import Platform
+import ServerDefaults
 
 /// Keeps this node's policy in the metadata, and its ``ProtectionReport`` in the health and the log.
 package actor PolicyFollower: LoopActor, MetadataObserver {
@@ -18,7 +19,7 @@ package actor PolicyFollower: LoopActor, MetadataObserver {
     private var writer: Task<Void, Never>?
 
     package init(
-        _ settings: ProtectionSettings,
+        _ settings: ProtectionOptions,
         of registration: BrokerRegistration,
         metadata: MetadataService,
         network: ClusterNetwork?,

@@ -1,10 +1,11 @@
 import ClusterMetadata
 import NodeCore
+import ServerDefaults
 
 /// Says where a node's settings and what the cluster protects differ.
 struct ProtectionReport {
     let own: NodePolicy
-    let settings: ProtectionSettings
+    let settings: ProtectionOptions
     /// The cluster's policy when the node started.
     let atStart: ClusterPolicy
 

@@ -4,6 +4,7 @@ import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
+import ServerDefaults
 import ShareDelivery
 
 package typealias GroupService = CoordinatorService<GroupDriver>
@@ -36,10 +37,10 @@ package struct GroupDriver: CoordinatorDriver {
         self.shareState = shareState
     }
 
-    package var retentionInterval: Int64 { .milliseconds(settings.retentionCheckInterval) }
+    package var retentionInterval: Int64 { .milliseconds(settings.options.retentionCheckInterval) }
 
     package var expiryAge: Int64 {
-        published.read { $0.offsetsRetention } ?? settings.offsetsRetention
+        published.read { $0.offsetsRetention } ?? settings.options.offsetsRetention
     }
 
     package var snapshots: SnapshotPolicy {

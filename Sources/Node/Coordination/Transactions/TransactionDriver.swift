@@ -4,6 +4,7 @@ import Coordinators
 import KafkaProtocol
 import Partitions
 import Platform
+import ServerDefaults
 
 /// Runs the transaction coordinator on the partitions of `__transaction_state`.
 package struct TransactionDriver: CoordinatorDriver {
@@ -27,9 +28,9 @@ package struct TransactionDriver: CoordinatorDriver {
         self.markers = markers
     }
 
-    package var retentionInterval: Int64 { .milliseconds(settings.expirationCheckInterval) }
+    package var retentionInterval: Int64 { .milliseconds(settings.options.expirationCheckInterval) }
 
-    package var expiryAge: Int64 { settings.idExpiration }
+    package var expiryAge: Int64 { settings.options.idExpiration }
 
     package var snapshots: SnapshotPolicy {
         SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)

@@ -8,6 +8,7 @@ import KafkaWire
 import NodeCore
 import RecordAPIs
 import Security
+import ServerDefaults
 
 /// DescribeConfigs: every key of a resource, with its source and synonyms.
 struct DescribeConfigsHandler: RequestHandler {
@@ -216,7 +217,7 @@ struct DescribeConfigsHandler: RequestHandler {
     /// The defaults for a new topic.
     private var creationDefaults: [DescribedKey] {
         [
-            resolved("num.partitions", "\(settings.defaultPartitions)", .int),
+            resolved("num.partitions", "\(settings.options.defaultPartitions)", .int),
             resolved("default.replication.factor", "\(settings.defaultReplicationFactor)", .int),
         ]
     }

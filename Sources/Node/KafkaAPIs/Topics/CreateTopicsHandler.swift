@@ -6,6 +6,7 @@ import KafkaServer
 import NodeCore
 import RecordAPIs
 import Security
+import ServerDefaults
 
 /// CreateTopics: answers once the topics' partitions have leaders.
 struct CreateTopicsHandler: RequestHandler {
@@ -68,7 +69,9 @@ struct CreateTopicsHandler: RequestHandler {
 
     private func partitionCount(of topic: CreateTopicsRequest.CreatableTopic) -> Int {
         guard topic.assignments.isEmpty else { return topic.assignments.count }
-        return Int(topic.numPartitions == -1 ? settings.defaultPartitions : topic.numPartitions)
+        return Int(
+            topic.numPartitions == -1 ? settings.options.defaultPartitions : topic.numPartitions
+        )
     }
 
     private func excess(of topics: [CreateTopicsRequest.CreatableTopic]) -> MetadataError? {

@@ -6,6 +6,7 @@ import KafkaServer
 import NodeCore
 import RecordAPIs
 import Security
+import ServerDefaults
 
 /// DeleteTopics: by name, and from version 6 by id.
 struct DeleteTopicsHandler: RequestHandler {
@@ -13,7 +14,7 @@ struct DeleteTopicsHandler: RequestHandler {
 
     let cache: MetadataCache
     let metadata: MetadataService
-    let protection: ProtectionSettings
+    let protection: ProtectionOptions
     let quotas: ClientQuotas
 
     /// A topic as the request names it: by one of the two, or it is invalid.

@@ -1,5 +1,6 @@
 import NodeCore
 import RecordAPIs
+import ServerDefaults
 
 extension SupportedAPIs {
     static let topicAPIs: [API] = [
@@ -36,7 +37,7 @@ extension SupportedAPIs {
                 quotas: $0.quotas,
                 isolation: $0.isolation,
                 firstElections: $0.firstElections,
-                autoCreatesTopics: $0.settings.autoCreateTopics
+                autoCreatesTopics: $0.settings.options.autoCreateTopics
             )
         },
     ]

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import NodeCore
 import Security
+import ServerDefaults
 
 /// Makes a topic and waits until its partitions can be used.
 package final class TopicCreator: Sendable {
@@ -17,7 +18,7 @@ package final class TopicCreator: Sendable {
         self.settings = settings
     }
 
-    var defaultPartitions: Int { Int(settings.defaultPartitions) }
+    var defaultPartitions: Int { Int(settings.options.defaultPartitions) }
 
     /// Makes a topic with the defaults; without a client, for the node itself.
     package func createOnDemand(
@@ -39,8 +40,8 @@ package final class TopicCreator: Sendable {
     /// `nil` for a topic that is no coordinator's log.
     private func coordinatorPartitions(of name: String) -> Int32? {
         switch InternalTopic(rawValue: name) {
-        case .consumerOffsets: settings.offsetsPartitions
-        case .transactionState: settings.transactionPartitions
+        case .consumerOffsets: settings.options.offsetsPartitions
+        case .transactionState: settings.options.transactionPartitions
         case .clusterMetadata, nil: nil
         }
     }

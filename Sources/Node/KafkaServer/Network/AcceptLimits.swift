@@ -1,5 +1,6 @@
 import ClusterMetadata
 import NodeCore
+import ServerDefaults
 
 /// The limits on a node's connections: its settings, or the dynamic values that override them.
 struct AcceptLimits {
@@ -11,7 +12,7 @@ struct AcceptLimits {
     init(_ settings: BrokerSettings, _ published: PublishedImage) {
         version = published.version
         let (image, node) = (published.current, settings.nodeID)
-        let wanted = image.number(of: .maxConnections, on: node) ?? settings.maxConnections
+        let wanted = image.number(of: .maxConnections, on: node) ?? settings.options.maxConnections
         connections = min(wanted, settings.connectionFiles)
         perAddress = settings.addressLimits
         if let count = image.number(of: .maxConnectionsPerAddress, on: node) {

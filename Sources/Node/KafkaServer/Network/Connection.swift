@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import NodeCore
 import Platform
+import ServerDefaults
 
 /// One client connection, pinned to an event loop.
 ///
@@ -77,7 +78,7 @@ actor Connection: LoopActor, ResponseOwner {
         traffic = ConnectionTraffic(opened: loop.clock.monotonicNanoseconds)
         openedMilliseconds = loop.clock.wallMilliseconds
         frames = FrameReader(
-            limit: limits.maxRequestBytes,
+            limit: limits.options.maxRequestBytes,
             countedBy: .init(budget: router.budget, loop: loop)
         )
     }
@@ -287,7 +288,7 @@ actor Connection: LoopActor, ResponseOwner {
     }
 
     private var hasCapacity: Bool {
-        slots.count - firstSlot < limits.maxInFlightRequests
+        slots.count - firstSlot < limits.options.maxInFlightRequests
             && inFlightBytes < limits.maxInFlightBytes && output.bytes < limits.maxOutputBytes
             && (output.bytes < Self.smallOutputBytes || !router.budget.responses.isShort)
     }

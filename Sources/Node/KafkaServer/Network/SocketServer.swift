@@ -1,6 +1,7 @@
 import NodeCore
 import Platform
 import Security
+import ServerDefaults
 
 /// Accepts client connections and spreads them over the event loops.
 package actor SocketServer: LoopActor {
@@ -171,14 +172,15 @@ package actor SocketServer: LoopActor {
 
     /// Closes connections that have been silent for too long.
     private func sweepIdle() {
-        guard settings.maxIdleMilliseconds >= 0 else { return }
+        guard settings.options.maxIdleMilliseconds >= 0 else { return }
         _ = loop.schedule(after: Self.sweepNanoseconds) { [weak self] in
             self?.onLoop { $0.closeIdle() }
         }
     }
 
     private func closeIdle() {
-        let moment = loop.clock.monotonicNanoseconds - .milliseconds(settings.maxIdleMilliseconds)
+        let moment =
+            loop.clock.monotonicNanoseconds - .milliseconds(settings.options.maxIdleMilliseconds)
         let idle = connections.filter { $0.value.client.isIdle(since: moment) }
         for (_, entry) in idle.sorted(by: { $0.key < $1.key }) {
             let connection = entry.connection

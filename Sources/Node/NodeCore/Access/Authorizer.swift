@@ -5,17 +5,6 @@ import Security
 import Platform
 #endif
 
-/// Whether and how ACLs are enforced on a node.
-package struct AuthorizationSettings: Sendable {
-    package var isEnabled = false
-    /// With their names as the operator wrote them.
-    package var superUsers: [Principal] = []
-    /// Opens a resource to everyone while no ACL of anybody matches it.
-    package var allowsEveryoneWithoutAcls = false
-
-    package init() {}
-}
-
 /// Decides what clients may do, from the metadata that this node has committed.
 ///
 /// The node's own settings can add to the cluster's policy, and never take from it.

@@ -1,5 +1,6 @@
 import Coordinators
 import Platform
+import ServerDefaults
 
 /// The shares of `memory.bytes` for what a node remembers of its clients (docs/decisions/0074).
 package struct StateMemory: Sendable {
@@ -18,14 +19,14 @@ package struct StateMemory: Sendable {
         _ settings: BrokerSettings = BrokerSettings(),
         in registry: MetricsRegistry = MetricsRegistry()
     ) {
-        let memory = settings.stateBytes ?? settings.memoryBytes
+        let memory = settings.stateBytes ?? settings.options.memoryBytes
         producers = MemoryShare(limit: memory / 4)
         abortedTransactions = MemoryShare(limit: memory / 8)
         groups = MemoryShare(limit: memory / 4)
         members = MemoryShare(limit: memory / 4)
         transactionalIDs = MemoryShare(limit: memory / 8)
         shareDelivery = MemoryShare(limit: memory / 8)
-        evictionIdleMilliseconds = settings.producerEvictionIdleMilliseconds
+        evictionIdleMilliseconds = settings.options.producerEvictionIdleMilliseconds
         evictedProducers = registry.counter(
             "chronik_producers_evicted_total",
             "Idle producers that this node decided to forget early, counted per partition."

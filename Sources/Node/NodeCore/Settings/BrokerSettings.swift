@@ -4,8 +4,9 @@ import Platform
 import Security
 import ServerDefaults
 
-/// The settings of a standalone broker.
+/// The settings of a broker: its ``options``, and what the program derives or only tests change.
 package struct BrokerSettings: Sendable {
+    package var options = BrokerOptions()
     /// At least one, with distinct names.
     package var listeners = [
         ListenerSettings(address: SocketAddress(host: "127.0.0.1", port: 9092))
@@ -27,50 +28,33 @@ package struct BrokerSettings: Sendable {
     package var nodeID = Int32(Defaults.nodeID)
     /// The highest feature level this node accepts; below the newest it holds the cluster back.
     package var maxFeatureLevel = FeatureLevel.newest
-    package var autoCreateTopics = Defaults.autoCreateTopics
-    package var defaultPartitions = Int32(Defaults.numPartitions)
     /// Set by a node that belongs to a cluster.
     package var defaultReplicationFactor: Int16 = 1
-    /// Likewise.
+    /// Set by a node that belongs to a cluster.
     package var configuredNodes = 1
     package var maxPartitions = 100_000
-    package var offsetsPartitions = Int32(Defaults.offsetsTopicPartitions)
-    package var transactionPartitions = Int32(Defaults.transactionTopicPartitions)
-    package var memoryBytes = Defaults.memoryBytes
-    /// Memory for the small entries that a start finds in the log; `nil` for half of all there is.
+    /// Memory for small WAL entries during recovery; `nil` for half of `options.memoryBytes`.
     package var recoveryBytes: Int?
-    package var maxConnections = Defaults.maxConnections
-    /// What the limit on open files leaves for connections, whatever a dynamic value says.
+    /// The file descriptors available for connections; this also caps a dynamic `max.connections`.
     package var connectionFiles = Int.max
     package var addressLimits = AddressLimits()
     /// Segment files that stay open for reading; as many again may be held by responses.
     package var maxOpenSegmentFiles = 4_096
-    /// For repairs, compaction and scrubbing together.
-    package var backgroundBytesPerSecond = Defaults.logBackgroundBytesPerSecond
-    package var maxIdleMilliseconds = Int64(Defaults.connectionsMaxIdleMs)
-    package var retentionCheckMilliseconds = Int64(Defaults.logRetentionCheckMs)
-    /// Between the starts of two passes of the scrubber; 0 turns it off.
-    package var scrubIntervalMilliseconds = Int64(Defaults.logScrubIntervalMs)
-    package var producerExpirationMilliseconds = Int64(Defaults.producerIDExpirationMs)
-    package var producerEvictionIdleMilliseconds = Int64(Defaults.producerIDEvictionIdleMs)
-    /// What the shares of ``StateMemory`` are parts of; `nil` for all the memory.
+    /// The total that ``StateMemory`` divides; `nil` for `options.memoryBytes`.
     package var stateBytes: Int?
-    /// Records of the metadata after which a snapshot of it is written, so that what a start
-    /// replays does not grow for ever; at least, as a large one is written less often.
+    /// The fewest metadata records between two snapshots, which bound the replay at startup.
+    ///
+    /// A large snapshot is written less often.
     package var metadataSnapshotRecords: Int64 = 10_000
-    package var maxMetricSeries = Defaults.metricsMaxSeries
-    package var maxClientMetricSeries = Defaults.metricsMaxClientSeries
-    package var telemetryMaxBytes = Defaults.telemetryMaxBytes
-    package var fetchSessionSlots = Defaults.fetchSessionCacheSlots
-    /// For simulations: what a fetch session skips is read all the same, and compared.
+    /// For simulations: also reads the partitions that a fetch session skips, and compares.
     package var checksSkippedReads = false
-    package var maxShareSessions = Defaults.maxShareSessions
     /// Per share group and partition, the records that wait in memory; more are read again when due.
     package var shareWaitingRecords = 20_000
-    package var fetchMaxBytes = Defaults.fetchMaxBytes
     package var connection = ConnectionLimits()
-    package var authorization = AuthorizationSettings()
-    package var protection = ProtectionSettings()
+    package var authorization = AuthorizationOptions()
+    package var protection = ProtectionOptions()
+    /// See ``NodePolicy/waived``.
+    package var waivedProtections: Set<Protection> = []
     package var cleaner = CleanerSettings()
     package var directWrites = DirectWriteLimits()
     package var segmentWrites = SegmentWriteSettings()

@@ -2,13 +2,11 @@ import ServerDefaults
 
 /// What one connection may use.
 package struct ConnectionLimits: Sendable {
-    /// Length of the largest request, in bytes.
-    package var maxRequestBytes = Defaults.requestMaxBytes
-    package var maxInFlightRequests = Defaults.connectionMaxInFlightRequests
+    package var options = ConnectionOptions()
     package var maxInFlightBytes = 64 << 20
     /// Responses waiting for a slow reader, in bytes.
     package var maxOutputBytes = 64 << 20
-    /// What the kernel holds of them that it cannot send yet; by itself it takes megabytes.
+    /// The limit on unsent bytes in the kernel's socket buffer, which would otherwise take megabytes.
     package static let socketQueueBytes = 128 << 10
 
     package init() {}

@@ -1,29 +1,22 @@
 import ClusterMetadata
 import KafkaMessages
 import Security
+import ServerDefaults
 
-/// What a node's settings ask to protect, beside its listeners and ACLs.
-package struct ProtectionSettings: Sendable {
-    package var allowsTopicDeletion = true
-    package var allowsInternalTopicDeletion = false
-    /// See ``NodePolicy/waived``.
-    package var waived: Set<Protection> = []
-    /// The fewest replicas of the coordinators' topics, where that is set.
-    package var internalReplicas: [InternalTopic: Int] = [:]
-    /// What the configuration asks for and does not get, each with its remedy.
-    package var unmet: [String] = []
-
+extension ProtectionOptions {
     /// The fewest replicas that a coordinator's topic should have.
     package func replicas(of topic: InternalTopic, in image: MetadataImage) -> Int {
+        if topic == .consumerOffsets, let offsetsReplicas { return offsetsReplicas }
+        if topic == .transactionState, let transactionReplicas { return transactionReplicas }
         // Two replicas tolerate no more failures than one.
-        internalReplicas[topic] ?? (image.brokers.count { !$0.isDraining } >= 3 ? 3 : 1)
+        return image.brokers.count { !$0.isDraining } >= 3 ? 3 : 1
     }
 }
 
 extension NodePolicy {
     package init(_ settings: BrokerSettings) {
         self.init()
-        waived = settings.protection.waived
+        waived = settings.waivedProtections
         let acls = settings.authorization
         if acls.isEnabled {
             wanted.protections.insert(.acls)
@@ -36,7 +29,7 @@ extension NodePolicy {
         if open == 0 {
             wanted.protections.insert(.login)
         } else if open < settings.listeners.count {
-            // Whoever lists both kinds of listener has not forgotten authentication.
+            // A mix of open and authenticated listeners shows that the open ones are intended.
             waived.insert(.login)
         }
         if !settings.protection.allowsTopicDeletion { wanted.protections.insert(.noTopicDeletion) }

@@ -8,6 +8,7 @@ import NodeCore
 import Partitions
 import Platform
 import Security
+import ServerDefaults
 import Synchronization
 
 /// Fetch: reads up to the high watermark, and waits for more when there is too little.
@@ -26,7 +27,7 @@ package struct FetchHandler: CallbackHandler {
     package init(cache: MetadataCache, sessions: [FetchSessions], settings: BrokerSettings) {
         self.cache = cache
         self.sessions = sessions
-        fetchMaxBytes = settings.fetchMaxBytes
+        fetchMaxBytes = settings.options.fetchMaxBytes
         checksSkippedReads = settings.checksSkippedReads
     }
 

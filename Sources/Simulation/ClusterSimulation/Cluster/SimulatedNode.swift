@@ -13,6 +13,7 @@ import Operations
 import Platform
 import RaftRuntime
 import Security
+import ServerDefaults
 import Simulator
 import WriteAheadLog
 
@@ -370,19 +371,19 @@ struct ClusterShape {
         broker.nodeID = id
         broker.listen = SocketAddress(host: host(of: id), port: 9092)
         broker.dataDirectory = "/data"
-        broker.offsetsPartitions = offsetsPartitions
-        broker.transactionPartitions = min(2, offsetsPartitions)
-        broker.memoryBytes = memoryBytes
+        broker.options.offsetsPartitions = offsetsPartitions
+        broker.options.transactionPartitions = min(2, offsetsPartitions)
+        broker.options.memoryBytes = memoryBytes
         broker.checksSkippedReads = true
         // After a start one node reads all its entries back, one some of them, and one the large.
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
         broker.cleaner = cleaner
         broker.directWrites = directWrites.limits(of: id)
         broker.segmentWrites = segmentWrites.settings(of: id)
-        broker.scrubIntervalMilliseconds = scrubIntervalMilliseconds
-        broker.autoCreateTopics = false
+        broker.options.scrubIntervalMilliseconds = scrubIntervalMilliseconds
+        broker.options.autoCreateTopics = false
         if let shareWaitingRecords { broker.shareWaitingRecords = shareWaitingRecords }
-        broker.retentionCheckMilliseconds = retentionCheckMilliseconds
+        broker.options.retentionCheckMilliseconds = retentionCheckMilliseconds
         broker.brokerConfigs["compression.type"] = codec.map { "\($0)" }
         broker.brokerConfigs["undo.retention.ms"] = undoRetention.map { "\($0)" }
         if keepsLittle[Int(id) % keepsLittle.count] {
@@ -408,11 +409,11 @@ struct ClusterShape {
         wal.firstFileBytes = 64 << 10
         if overlapsCommits { wal.overlapNanoseconds = 0 }
         var groups = GroupSettings()
-        groups.initialRebalanceDelay = 200
-        groups.minSessionTimeout = 1_000
+        groups.options.initialRebalanceDelay = 200
+        groups.options.minSessionTimeout = 1_000
         groups.snapshotRecords = groupSnapshotRecords
         groups.keptRecords = 0
-        groups.retentionCheckInterval = max(500, retentionCheckMilliseconds)
+        groups.options.retentionCheckInterval = max(500, retentionCheckMilliseconds)
         groups.consumer.sessionTimeout = Int32(groupSessionMilliseconds)
         groups.consumer.assignmentInterval = 200
         let raftAddress = { (id: Int) in SocketAddress(host: host(of: Int32(id)), port: 5001) }
@@ -435,7 +436,7 @@ struct ClusterShape {
         settings.transactions.snapshotRecords = groupSnapshotRecords
         settings.transactions.keptRecords = 0
         if let interval = linkSyncMilliseconds {
-            settings.links.syncIntervalMilliseconds = interval
+            settings.links.options.syncIntervalMilliseconds = interval
         }
         return settings
     }

@@ -2,6 +2,7 @@ import ClusterMetadata
 import NodeCore
 import Platform
 import Security
+import ServerDefaults
 
 /// An operator's mistake in the security settings of one node.
 ///
@@ -33,10 +34,10 @@ enum UnequalSettings: CaseIterable {
 
     func apply(to settings: inout BrokerSettings) {
         switch self {
-        case .aclsForgotten: settings.authorization = AuthorizationSettings()
+        case .aclsForgotten: settings.authorization = AuthorizationOptions()
         case .aclsTurnedOff:
             settings.authorization.isEnabled = false
-            settings.protection.waived = [.acls]
+            settings.waivedProtections = [.acls]
         case .extraSuperUser:
             settings.authorization.superUsers.append(Principal(user: Account.mallory.name))
         case .everyoneAllowed: settings.authorization.allowsEveryoneWithoutAcls = true

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import NodeCore
 import Platform
+import ServerDefaults
 
 /// An operator's mistake in the settings by which one node deletes.
 enum WrongSetting: CaseIterable {
@@ -25,7 +26,7 @@ enum WrongSetting: CaseIterable {
             case .undoRetention: ["undo.retention.ms": "0"]
             }
         settings.broker.brokerConfigs.merge(configs) { $1 }
-        if self == .offsetsRetention { settings.groups.offsetsRetention = 100 }
+        if self == .offsetsRetention { settings.groups.options.offsetsRetention = 100 }
     }
 }
 

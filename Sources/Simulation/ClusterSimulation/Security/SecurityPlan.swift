@@ -7,6 +7,7 @@ import ObjectStorage
 import Platform
 import RaftTransport
 import Security
+import ServerDefaults
 
 /// How the nodes of a run are secured.
 ///

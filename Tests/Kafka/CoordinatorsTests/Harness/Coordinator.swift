@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 /// A coordinator with its clock, its log and its clients' mailboxes.
@@ -31,7 +32,7 @@ final class Coordinator {
     /// Groups begin without a delay unless a test is about it.
     init(delay: Int64 = 0, _ change: (inout GroupSettings) -> Void = { _ in }) {
         var settings = GroupSettings()
-        settings.initialRebalanceDelay = delay
+        settings.options.initialRebalanceDelay = delay
         change(&settings)
         self.settings = settings
         shard = GroupCoordinatorShard(settings: settings, wallMilliseconds: { 0 }) { "" }

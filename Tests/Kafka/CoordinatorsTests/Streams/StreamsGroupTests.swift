@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 /// Membership in a streams group; "t" has two partitions.
@@ -329,7 +330,7 @@ import Testing
             return ErrorCode(rawValue: response.topics[0].partitions[0].errorCode)
         }
         func outliveRetention() {
-            coordinator.pass(coordinator.settings.offsetsRetention + 1)
+            coordinator.pass(coordinator.settings.options.offsetsRetention + 1)
             coordinator.take(coordinator.shard.expireOffsets())
         }
         let epoch = try coordinator.thread("a").memberEpoch

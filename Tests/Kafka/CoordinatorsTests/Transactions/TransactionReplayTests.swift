@@ -1,4 +1,5 @@
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @testable import Coordinators
@@ -12,7 +13,7 @@ import Testing
     @Test(arguments: 0..<30 as Range<UInt64>)
     func `replay equals live state under random requests and faults`(seed: UInt64) throws {
         var numbers = DrawnNumbers(state: seed)
-        let harness = TransactionHarness { $0.idExpiration = 15_000 }
+        let harness = TransactionHarness { $0.options.idExpiration = 15_000 }
         _ = try harness.initialize(at: 32_760)
         for _ in 0..<600 { Self.step(harness, &numbers) }
         let live = harness.shard.transactions

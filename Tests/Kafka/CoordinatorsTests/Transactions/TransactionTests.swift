@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @testable import Coordinators
@@ -97,7 +98,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
             harness.submit(.add([a], next, spoken)), harness.submit(.end(.abort, next, spoken)),
             harness.submit(initialize(next)),
         ]
-        harness.pass(harness.settings.maxHold)
+        harness.pass(harness.settings.options.maxHold)
         #expect(tokens.allSatisfy { harness.replies[$0]?.code == .concurrentTransactions })
         #expect(harness.shard.verify([a], id: "t", producer: next) == [a: .concurrentTransactions])
         #expect(harness.shard.describe("t")?.partitions == [b])
@@ -230,7 +231,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
     @Test func `a zombie cannot take the epoch that fenced it`() throws {
         let zombie = try harness.begin(.epochPerTransaction)
         let token = harness.submit(initialize())
-        harness.pass(harness.settings.maxHold)
+        harness.pass(harness.settings.options.maxHold)
         #expect(harness.replies[token]?.code == .concurrentTransactions)
         harness.settle()
         #expect(try harness.call(initialize(zombie)).code == .producerFenced)
@@ -348,7 +349,10 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
 
     @Test func `limits count the writes in flight`() throws {
         let harness = TransactionHarness {
-            ($0.maxIDs, $0.maxOpenTransactions, $0.maxPartitionsPerTransaction) = (2, 1, 1)
+            (
+                $0.options.maxIDs, $0.options.maxOpenTransactions,
+                $0.options.maxPartitionsPerTransaction
+            ) = (2, 1, 1)
         }
         let tokens = ["t", "u", "v"].map { harness.submit(initialize(), for: $0) }
         for _ in tokens { harness.performAction() }
@@ -366,7 +370,7 @@ private func initialize(_ current: ProducerIdentity? = nil) -> TransactionReques
     }
 
     @Test func `an unused id expires, and one with an open transaction does not`() throws {
-        let harness = TransactionHarness { $0.idExpiration = 5_000 }
+        let harness = TransactionHarness { $0.options.idExpiration = 5_000 }
         let idle = try harness.initialize("idle")
         _ = try harness.begin(.original)
         harness.pass(4_999)

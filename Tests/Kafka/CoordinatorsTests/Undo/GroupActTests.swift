@@ -3,6 +3,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @Suite struct GroupActTests {
@@ -165,8 +166,8 @@ import Testing
 
     @Test func `offsets expire by the cluster's retention, not by this node's`() {
         let (log, old) = (
-            PositionLog { $0.offsetsRetention = 100 },
-            PositionLog(level: .level3) { $0.offsetsRetention = 100 }
+            PositionLog { $0.options.offsetsRetention = 100 },
+            PositionLog(level: .level3) { $0.options.offsetsRetention = 100 }
         )
         for log in [log, old] {
             log.commit(10)

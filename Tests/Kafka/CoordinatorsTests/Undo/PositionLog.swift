@@ -2,6 +2,7 @@ import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @testable import ClusterMetadata
@@ -31,7 +32,7 @@ final class PositionLog {
 
     init(level: FeatureLevel = .level4, _ change: (inout GroupSettings) -> Void = { _ in }) {
         var settings = GroupSettings()
-        settings.initialRebalanceDelay = 0
+        settings.options.initialRebalanceDelay = 0
         change(&settings)
         self.settings = settings
         image.replay(.featureLevel(level))

@@ -6,6 +6,7 @@ import KafkaProtocol
 import LogStorage
 import ObjectStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -141,7 +142,7 @@ import Testing
     // Scenario 45: Redpanda documents that it does not promise this.
     @Test(arguments: [false, true])
     func `a transaction is committed in all of its partitions or in none`(bumpsEpoch: Bool) throws {
-        let cluster = try TieredCluster { $0.broker.transactionPartitions = 6 }
+        let cluster = try TieredCluster { $0.broker.options.transactionPartitions = 6 }
         let topics = ["a", "b", "c"]
         for (node, name) in zip(1...3 as ClosedRange<Int32>, topics) {
             try cluster.nodes.createTopic(name, on: [[node]])
@@ -216,7 +217,7 @@ import Testing
     }
 
     @Test func `a commit that lacks a marker prevents the point until it has it`() throws {
-        let cluster = try TieredCluster { $0.broker.transactionPartitions = 1 }
+        let cluster = try TieredCluster { $0.broker.options.transactionPartitions = 1 }
         let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: false)
         let coordinator = try producer.coordinator().id
         let absent = try #require(

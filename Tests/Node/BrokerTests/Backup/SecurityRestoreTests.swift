@@ -6,6 +6,7 @@ import KafkaMessages
 import ObjectStorage
 import Platform
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -111,7 +112,7 @@ import Testing
     @Test func `restored ACLs are enforced by a node that was not told to`() throws {
         let (objects, image) = try saved(key: nil)
         let new = try empty(1, key: nil, objects: objects)
-        new[1].changeBroker { $0.authorization = AuthorizationSettings() }
+        new[1].changeBroker { $0.authorization = AuthorizationOptions() }
         try new.prepare(new[1])
         try new.start(new.nodes.machines)
         #expect(new[1].image.policies.cluster == image.policies.cluster)

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import ServerDefaults
 import Testing
 
 @testable import Broker
@@ -44,12 +45,12 @@ import Testing
     {
         let secured = try AuthorizedCluster(3, seed: 1) { $0.broker.metadataSnapshotRecords = 5 }
         for machine in secured.cluster.machines {
-            try restart(machine) { $0.authorization = AuthorizationSettings() }
+            try restart(machine) { $0.authorization = AuthorizationOptions() }
             #expect(try errors(at: machine.id, of: secured) == [.clusterAuthorizationFailed])
             #expect(try severities(of: machine) == [.error])
         }
         for machine in secured.cluster.machines {
-            try restart(machine) { $0.protection.waived = [.acls] }
+            try restart(machine) { $0.waivedProtections = [.acls] }
             let isLast = machine.id == 3
             #expect(
                 try errors(at: machine.id, of: secured) == [
@@ -183,8 +184,8 @@ import Testing
     @Test func `the coordinators' topics get their own replicas, and cannot be deleted`() throws {
         let cluster = try NodeCluster(4, seed: 8) {
             $0.cluster?.defaultReplicationFactor = 1
-            $0.broker.transactionPartitions = 1
-            $0.broker.protection.internalReplicas[.transactionState] = 4
+            $0.broker.options.transactionPartitions = 1
+            $0.broker.protection.transactionReplicas = 4
         }
         for (type, name, replicas) in [(0, "__consumer_offsets", 3), (1, "__transaction_state", 4)]
         {
@@ -196,7 +197,7 @@ import Testing
             #expect(try cluster.ask(request, version: 3).errors == [.policyViolation])
             #expect(cluster.machine(1).partition(name)?.replicas.count == replicas)
         }
-        try restart(cluster.machine(1)) { $0.protection.internalReplicas[.consumerOffsets] = 4 }
+        try restart(cluster.machine(1)) { $0.protection.offsetsReplicas = 4 }
         let conditions = try #require(cluster.machine(1).node).admin.shards[0].environment
             .conditions
         #expect(

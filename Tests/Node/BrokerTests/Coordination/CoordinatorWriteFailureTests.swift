@@ -3,6 +3,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import RaftRuntime
+import ServerDefaults
 import Testing
 
 @testable import Broker
@@ -15,7 +16,7 @@ import Testing
     func `fencing a transaction during a leadership transfer is refused for now`(
         bumpsEpoch: Bool
     ) throws {
-        let cluster = try NodeCluster(3, seed: 1) { $0.broker.transactionPartitions = 1 }
+        let cluster = try NodeCluster(3, seed: 1) { $0.broker.options.transactionPartitions = 1 }
         let zombie = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
         let coordinator = try zombie.coordinator()
         try cluster.createTopic("a", on: [[coordinator.id]])

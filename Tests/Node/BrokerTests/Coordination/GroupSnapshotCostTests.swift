@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @testable import Broker
@@ -12,7 +13,7 @@ import Testing
 
     init() throws {
         cluster = try NodeCluster(1, seed: 1, groupSnapshotRecords: 5) {
-            $0.broker.transactionPartitions = 1
+            $0.broker.options.transactionPartitions = 1
             $0.groups.keptRecords = 0
         }
         try cluster.createTopic("t", on: [[1]])

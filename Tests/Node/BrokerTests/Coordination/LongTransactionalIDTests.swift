@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 import Testing
 
 @testable import Broker
@@ -8,7 +9,7 @@ import Testing
 
 @Suite struct LongTransactionalIDTests {
     @Test func `the longest id commits across a restart of its coordinator`() throws {
-        let cluster = try NodeCluster(3, seed: 1) { $0.broker.transactionPartitions = 1 }
+        let cluster = try NodeCluster(3, seed: 1) { $0.broker.options.transactionPartitions = 1 }
         try cluster.createTopic("a", on: [[1, 2, 3]])
         try cluster.createTopic("b", on: [[2, 3, 1]])
         let id = String(repeating: "x", count: 32_767)

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -17,7 +18,7 @@ import Testing
         _ change: (inout TransactionSettings) -> Void = { _ in }
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(nodes, seed: seed) {
-            $0.broker.transactionPartitions = 1
+            $0.broker.options.transactionPartitions = 1
             change(&$0.transactions)
         }
         try cluster.createTopic("a", on: [Array(1...Int32(nodes))])
@@ -173,7 +174,7 @@ import Testing
     @Test func `listing filters by state, producer, duration and pattern, until ids expire`() throws
     {
         let cluster = try Self.cluster(1, seed: 7) {
-            ($0.idExpiration, $0.expirationCheckInterval) = (20_000, 1_000)
+            ($0.options.idExpiration, $0.options.expirationCheckInterval) = (20_000, 1_000)
         }
         let idle = try TransactionalProducer(cluster, id: "app-idle", bumpsEpoch: true)
         let busy = try TransactionalProducer(cluster, id: "app-busy", bumpsEpoch: true)

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -237,7 +238,7 @@ import Testing
         let cluster = try NodeCluster(1, seed: 1) {
             $0.cluster = nil
             $0.broker.maxFeatureLevel = level
-            $0.broker.transactionPartitions = 3
+            $0.broker.options.transactionPartitions = 3
         }
         let isOn = level == .level2
         var versions = ApiVersionsRequest()

@@ -6,6 +6,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -32,8 +33,11 @@ final class AuthorizedCluster {
             settings.broker.listeners.append(ListenerSettings(.saslPlaintext, address: address))
             settings.broker.authorization.isEnabled = true
             settings.broker.authorization.superUsers = [.anonymous]
-            (settings.broker.offsetsPartitions, settings.broker.transactionPartitions) = (1, 1)
-            settings.groups.initialRebalanceDelay = 0
+            (
+                settings.broker.options.offsetsPartitions,
+                settings.broker.options.transactionPartitions
+            ) = (1, 1)
+            settings.groups.options.initialRebalanceDelay = 0
             settings.auditSink = audit
             change(&settings)
         }

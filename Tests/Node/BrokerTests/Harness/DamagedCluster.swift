@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import RaftRuntime
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -34,7 +35,7 @@ final class DamagedCluster {
             seed: 1,
             brokerConfigs: ["log.segment.bytes": "\(segmentBytes)"]
         ) { settings in
-            settings.broker.scrubIntervalMilliseconds = scrubMilliseconds
+            settings.broker.options.scrubIntervalMilliseconds = scrubMilliseconds
             if count == 1 { settings.cluster = nil }
             change(&settings)
         }

@@ -8,6 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 import WriteAheadLog
@@ -337,10 +338,10 @@ final class Machine: @unchecked Sendable {
         broker.nodeID = id
         broker.listen = SocketAddress(host: "node\(id)", port: 9092)
         broker.dataDirectory = "/data"
-        broker.offsetsPartitions = 2
+        broker.options.offsetsPartitions = 2
         broker.metadataSnapshotRecords = metadataSnapshotRecords
-        broker.memoryBytes = 32 << 20
-        broker.retentionCheckMilliseconds = retentionCheckMilliseconds
+        broker.options.memoryBytes = 32 << 20
+        broker.options.retentionCheckMilliseconds = retentionCheckMilliseconds
         broker.brokerConfigs = brokerConfigs
         var wal = WALConfiguration(
             directory: "/data/wal",

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import ObjectStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -20,7 +21,7 @@ extension TieredCluster {
         try TieredCluster(count, seed: seed) {
             $0.objectStorage?.recoveryIntervalMilliseconds = 2_000
             $0.objectStorage?.keptRecoveryPoints = kept
-            $0.broker.transactionPartitions = 2
+            $0.broker.options.transactionPartitions = 2
         }
     }
 

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import RaftRuntime
+import ServerDefaults
 import Simulator
 import Testing
 import WriteAheadLog
@@ -28,7 +29,7 @@ final class StoredCluster {
         cluster = try NodeCluster(nodes, seed: seed, brokerConfigs: ["log.segment.bytes": "40000"])
         {
             if nodes == 1 { $0.cluster = nil }
-            $0.broker.offsetsPartitions = 1
+            $0.broker.options.offsetsPartitions = 1
             $0.wal = WALConfiguration(
                 directory: "/data/wal",
                 fileBytes: 64 << 10,

@@ -4,6 +4,7 @@ import Foundation
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Synchronization
 import Testing
 import WriteAheadLog
@@ -29,8 +30,8 @@ struct TestNode {
         var broker = BrokerSettings()
         broker.listen = SocketAddress(host: "127.0.0.1", port: 0)
         broker.dataDirectory = directory
-        broker.offsetsPartitions = 2
-        broker.memoryBytes = 256 << 20
+        broker.options.offsetsPartitions = 2
+        broker.options.memoryBytes = 256 << 20
         let wal = WALConfiguration(
             directory: directory + "/wal",
             fileBytes: 1 << 20,

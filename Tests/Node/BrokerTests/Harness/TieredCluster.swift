@@ -6,6 +6,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import RaftRuntime
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -42,7 +43,7 @@ final class TieredCluster {
             starts: false
         ) { settings in
             if count == 1 { settings.cluster = nil }
-            settings.broker.scrubIntervalMilliseconds = 0
+            settings.broker.options.scrubIntervalMilliseconds = 0
             var storage = ObjectStorageSettings(store: store)
             storage.uploadBytes = 4096
             storage.blockBytes = 1024

@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import Security
+import ServerDefaults
 import Simulator
 import Synchronization
 import Testing

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -14,7 +15,7 @@ import Testing
     private func start(level: FeatureLevel = .newest) throws -> NodeCluster {
         let cluster = try NodeCluster(1, seed: 45) {
             $0.broker.maxFeatureLevel = level
-            $0.broker.offsetsPartitions = 1
+            $0.broker.options.offsetsPartitions = 1
             ($0.groups.snapshotRecords, $0.groups.keptRecords) = (20, 3)
         }
         try cluster.createTopic("t", on: [[1], [1]])

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -247,7 +248,7 @@ import Testing
 
     @Test(arguments: Ending.allCases)
     func `a session leaves no watch behind`(ending: Ending) throws {
-        let cluster = try start(partitions: 4) { $0.broker.fetchSessionSlots = 1 }
+        let cluster = try start(partitions: 4) { $0.broker.options.fetchSessionSlots = 1 }
         let consumer = try Consumer(cluster, partitions: 4)
         try consumer.fetch()
         #expect(try sum(in: cluster) { $0.watchCount } == 4)

@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -78,7 +79,9 @@ import Testing
     private static let places = 3
 
     @Test func `a client that hangs up while its fetch waits makes room for another`() throws {
-        let cluster = try NodeCluster(1, seed: 43) { $0.broker.maxConnections = Self.places }
+        let cluster = try NodeCluster(1, seed: 43) {
+            $0.broker.options.maxConnections = Self.places
+        }
         _ = try Self.fill(cluster, requests: 1, hangsUp: true)
         _ = cluster.simulation.run(for: .seconds(1))
         #expect(try cluster.ask(ApiVersionsRequest(), version: 2).errorCode == 0)
@@ -86,9 +89,9 @@ import Testing
 
     @Test func `an idle client whose fetches wait makes room for another`() throws {
         let cluster = try NodeCluster(1, seed: 44) {
-            $0.broker.maxConnections = Self.places
-            $0.broker.maxIdleMilliseconds = 1_000
-            $0.broker.connection.maxInFlightRequests = 2
+            $0.broker.options.maxConnections = Self.places
+            $0.broker.options.maxIdleMilliseconds = 1_000
+            $0.broker.connection.options.maxInFlightRequests = 2
         }
         let clients = try Self.fill(cluster, requests: 2, hangsUp: false)
         _ = cluster.simulation.run(for: .seconds(30))

@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -17,9 +18,9 @@ import Testing
     private func start(level: FeatureLevel = .newest) throws -> NodeCluster {
         let cluster = try NodeCluster(1, seed: 35) {
             $0.broker.maxFeatureLevel = level
-            $0.broker.offsetsPartitions = 1
-            $0.groups.offsetsRetention = 60_000
-            $0.groups.initialRebalanceDelay = 0
+            $0.broker.options.offsetsPartitions = 1
+            $0.groups.options.offsetsRetention = 60_000
+            $0.groups.options.initialRebalanceDelay = 0
         }
         try cluster.createTopic("t", on: [[1], [1]])
         _ = try cluster.ask(FindCoordinatorRequest(), version: 0)

@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -200,7 +201,7 @@ import Testing
     }
 
     @Test func `a repair takes no aborted records from a peer that has not cleaned`() throws {
-        let log = try Changelog(seed: 8, [:]) { $0.broker.scrubIntervalMilliseconds = 500 }
+        let log = try Changelog(seed: 8, [:]) { $0.broker.options.scrubIntervalMilliseconds = 500 }
         let (damaged, other, stale) = (
             log.cluster.machine(1), log.cluster.machine(2), log.cluster.machine(3)
         )

@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 

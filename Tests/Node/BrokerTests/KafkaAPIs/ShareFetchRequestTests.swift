@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -343,7 +344,7 @@ extension ShareAcknowledgeRequest {
     }
 
     @Test func `sessions are limited`() throws {
-        let cluster = try start { $0.broker.maxShareSessions = 1 }
+        let cluster = try start { $0.broker.options.maxShareSessions = 1 }
         let (first, second) = (
             try Member(cluster, on: cluster.machine(1)),
             try Member(cluster, on: cluster.machine(1), "n")

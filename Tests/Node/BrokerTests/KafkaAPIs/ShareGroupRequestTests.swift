@@ -4,6 +4,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Security
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -15,7 +16,7 @@ import Testing
     /// The topic `t` has ten records in partition 0, and none in partition 1.
     private func start(nodes: Int32 = 1, level: FeatureLevel = .newest) throws -> NodeCluster {
         let cluster = try NodeCluster(Int(nodes), seed: 85) {
-            ($0.broker.maxFeatureLevel, $0.broker.offsetsPartitions) = (level, 1)
+            ($0.broker.maxFeatureLevel, $0.broker.options.offsetsPartitions) = (level, 1)
         }
         try cluster.createTopic("t", on: [[1], [nodes]])
         for _ in 0..<10 {

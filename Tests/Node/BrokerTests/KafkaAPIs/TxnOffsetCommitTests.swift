@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -22,7 +23,7 @@ import Testing
 
     init() throws {
         cluster = try NodeCluster(1, seed: 1, groupSnapshotRecords: 10) {
-            $0.broker.transactionPartitions = 1
+            $0.broker.options.transactionPartitions = 1
             $0.groups.keptRecords = 0
         }
         try cluster.createTopic("t", on: [[1], [1]])

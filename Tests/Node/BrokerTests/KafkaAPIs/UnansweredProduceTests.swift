@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import LogStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 import WriteAheadLog
@@ -48,7 +49,7 @@ import WriteAheadLog
     @Test func `a producer without acks is no faster than the disk, and loses nothing`() throws {
         let limit = 16
         let cluster = try NodeCluster(1, seed: 41) {
-            $0.broker.connection.maxInFlightRequests = limit
+            $0.broker.connection.options.maxInFlightRequests = limit
             $0.wal.totalBytes = 64 << 20
         }
         try cluster.createTopic(Self.place.topic, on: [[1]])

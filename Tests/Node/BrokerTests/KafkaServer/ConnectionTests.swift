@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Security
+import ServerDefaults
 import Synchronization
 import Testing
 
@@ -263,7 +264,7 @@ private struct Silence: RequestHandler {
     @Test func `only so many requests are in progress, and none is lost`() async throws {
         let gate = gate
         try await withClient {
-            $0.connection.maxInFlightRequests = 3
+            $0.connection.options.maxInFlightRequests = 3
         } _: { client in
             for number: Int32 in 1...20 { try await client.send(Self.commit(number)) }
             await gate.arrivals(3)
@@ -395,7 +396,7 @@ private struct Silence: RequestHandler {
 
     @Test func `more connections than there may be are closed`() async throws {
         let response = try await withClient {
-            $0.maxConnections = 0
+            $0.options.maxConnections = 0
         } _: { client in
             try? await client.send(Self.commit(1))
             return try? await client.receive()

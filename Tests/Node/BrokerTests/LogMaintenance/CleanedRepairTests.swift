@@ -4,6 +4,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import RaftRuntime
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -85,7 +86,7 @@ import Testing
     }
 
     @Test func `a replica that missed the cleaning heals without the deleted key`() throws {
-        let log = try Changelog(seed: 1) { $0.broker.scrubIntervalMilliseconds = 1_000 }
+        let log = try Changelog(seed: 1) { $0.broker.options.scrubIntervalMilliseconds = 1_000 }
         let damaged = log.cluster.machine(3)
         damaged.failRewrites(true)
         for (key, value) in [("gone", "1"), ("kept", "1"), ("kept", "2")] {

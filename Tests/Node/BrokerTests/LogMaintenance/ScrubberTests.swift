@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -89,7 +90,7 @@ import Testing
     @Test func `a pass keeps to the budget, and to its interval across a restart`() throws {
         let rate = 64 << 10
         let cluster = try DamagedCluster(1, records: 0, scrubMilliseconds: 100_000) {
-            $0.broker.backgroundBytesPerSecond = rate
+            $0.broker.options.backgroundBytesPerSecond = rate
         }
         try cluster.produce(20, bytes: 60_000)
         try cluster.flush()
@@ -111,7 +112,7 @@ import Testing
             scrubMilliseconds: 1_000,
             segmentBytes: 1 << 30
         ) {
-            $0.broker.backgroundBytesPerSecond = 256 << 10
+            $0.broker.options.backgroundBytesPerSecond = 256 << 10
         }
         try cluster.produce(100, bytes: 60_000)
         try cluster.flush()

@@ -6,6 +6,7 @@ import KafkaProtocol
 import LogStorage
 import ObjectStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -214,7 +215,7 @@ import Testing
 
     @Test func `a follower that accepts no entries learns what it may drop`() throws {
         let cluster = try TieredCluster {
-            $0.broker.memoryBytes = 4 << 20
+            $0.broker.options.memoryBytes = 4 << 20
             $0.objectStorage?.uploadBytes = 256 << 10
             $0.objectStorage?.blockBytes = 256 << 10
         }

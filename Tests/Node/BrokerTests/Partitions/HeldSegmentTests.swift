@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import LogStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -16,7 +17,7 @@ import Testing
     /// Partition 0 has a megabyte in its only segment, and the others a small batch in memory.
     private static func makeCluster(partitions: Int) throws -> DirectWriteCluster {
         let cluster = try DirectWriteCluster(1, partitions: partitions) {
-            $0.broker.retentionCheckMilliseconds = 1_000
+            $0.broker.options.retentionCheckMilliseconds = 1_000
         }
         try cluster.produce(20, bytes: 50_000)
         try cluster.nodes.flush(cluster[1])

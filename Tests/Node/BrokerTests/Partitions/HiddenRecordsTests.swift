@@ -5,6 +5,7 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -92,7 +93,7 @@ import Testing
     }
 
     @Test func `the files of a final act go without a check of retention`() throws {
-        let cluster = try start { $0.broker.retentionCheckMilliseconds = 3_600_000 }
+        let cluster = try start { $0.broker.options.retentionCheckMilliseconds = 3_600_000 }
         try cluster.nodes.truncate(Self.topic, before: -1, on: cluster[cluster.leader()])
         #expect(try cluster.segmentFiles().allSatisfy { $0 >= 10 })
         try cluster.nodes.finalizeHiding()

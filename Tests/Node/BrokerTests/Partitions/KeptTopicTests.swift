@@ -6,6 +6,7 @@ import KafkaProtocol
 import ObjectStorage
 import Platform
 import RaftRuntime
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -25,7 +26,7 @@ import Testing
         snapshotRecords: Int64 = 10_000
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(count, seed: 56, metadataSnapshotRecords: snapshotRecords) {
-            $0.broker.transactionPartitions = 1
+            $0.broker.options.transactionPartitions = 1
         }
         try cluster.createTopic("t", on: [replicas])
         #expect(try produce("old", in: cluster) == .none)

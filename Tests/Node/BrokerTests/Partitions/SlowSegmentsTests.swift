@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 import WriteAheadLog
@@ -70,7 +71,7 @@ import WriteAheadLog
     @Test func `its memory stays below its limit, and it catches up afterwards`() throws {
         let cluster = try NodeCluster(seed: 72) {
             $0.wal.totalBytes = 8 * Self.limit
-            $0.broker.memoryBytes = Self.limit
+            $0.broker.options.memoryBytes = Self.limit
             $0.broker.directWrites = .never
         }
         try overrun(cluster) { slow in
@@ -81,7 +82,7 @@ import WriteAheadLog
 
     @Test func `it lags from its first direct write on, and catches up afterwards`() throws {
         let cluster = try NodeCluster(seed: 74) {
-            $0.broker.memoryBytes = Self.limit
+            $0.broker.options.memoryBytes = Self.limit
             $0.broker.directWrites = .fixed(threshold: Self.batchBytes)
         }
         try overrun(cluster) { slow in

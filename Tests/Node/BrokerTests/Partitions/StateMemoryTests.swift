@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import LogStorage
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 
@@ -21,9 +22,9 @@ import Testing
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(count, seed: 74) {
             if small.contains($0.broker.nodeID) { $0.broker.stateBytes = 40 << 10 }
-            $0.broker.producerEvictionIdleMilliseconds = 10_000
+            $0.broker.options.producerEvictionIdleMilliseconds = 10_000
             $0.broker.maxFeatureLevel = level
-            $0.broker.transactionPartitions = 1
+            $0.broker.options.transactionPartitions = 1
         }
         try cluster.createTopic("t", on: [cluster.machines.map(\.id)])
         run(cluster, seconds: 1)
@@ -173,9 +174,11 @@ import Testing
     @Test func `records, producers, groups and ids expire on a node that keeps restarting`() throws
     {
         let cluster = try NodeCluster(1, seed: 75, brokerConfigs: ["log.retention.ms": "50000"]) {
-            $0.broker.producerExpirationMilliseconds = 50_000
-            ($0.groups.offsetsRetention, $0.transactions.idExpiration) = (50_000, 50_000)
-            ($0.broker.offsetsPartitions, $0.broker.transactionPartitions) = (1, 1)
+            $0.broker.options.producerExpirationMilliseconds = 50_000
+            ($0.groups.options.offsetsRetention, $0.transactions.options.idExpiration) = (
+                50_000, 50_000
+            )
+            ($0.broker.options.offsetsPartitions, $0.broker.options.transactionPartitions) = (1, 1)
         }
         try cluster.createTopic("t", on: [[1]])
         try cluster.createTopic("__consumer_offsets", on: [[1]])

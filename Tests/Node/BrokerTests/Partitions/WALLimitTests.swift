@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 import WriteAheadLog
@@ -28,7 +29,7 @@ import WriteAheadLog
     ) throws -> NodeCluster {
         let cluster = try NodeCluster(1, seed: seed) {
             $0.cluster = nil
-            $0.broker.memoryBytes = 128 << 20
+            $0.broker.options.memoryBytes = 128 << 20
             $0.wal = WALConfiguration(
                 directory: "/data/wal",
                 fileBytes: fileBytes,

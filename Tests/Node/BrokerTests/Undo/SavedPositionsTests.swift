@@ -4,6 +4,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 import Simulator
 import Testing
 import Undo
@@ -15,7 +16,7 @@ import Undo
 @Suite struct SavedPositionsTests {
     private func start(change: (inout Node.Settings) -> Void = { _ in }) throws -> NodeCluster {
         let cluster = try NodeCluster(3, seed: 56) {
-            $0.broker.offsetsPartitions = 2
+            $0.broker.options.offsetsPartitions = 2
             change(&$0)
         }
         try cluster.waitForUndoLevel()
@@ -58,10 +59,10 @@ import Undo
     @Test func `one node's short retention expires no offset, and that of all does`() throws {
         for short in [[1], [1, 2, 3]] as [[Int32]] {
             let cluster = try start {
-                $0.groups.retentionCheckInterval = 500
+                $0.groups.options.retentionCheckInterval = 500
                 // So that node 1 coordinates some group.
-                $0.broker.offsetsPartitions = 3
-                if short.contains($0.broker.nodeID) { $0.groups.offsetsRetention = 1_500 }
+                $0.broker.options.offsetsPartitions = 3
+                if short.contains($0.broker.nodeID) { $0.groups.options.offsetsRetention = 1_500 }
             }
             let groups = ["a", "b", "c"]
             #expect(try groups.map { try cluster.coordinator(of: $0).id }.contains(1))

@@ -7,6 +7,7 @@ import KafkaMessages
 import KafkaProtocol
 import NodeCore
 import Platform
+import ServerDefaults
 import Simulator
 import WriteAheadLog
 
@@ -76,8 +77,8 @@ final class World: @unchecked Sendable {
         var broker = BrokerSettings()
         broker.listen = SocketAddress(host: host, port: 9092)
         broker.dataDirectory = "/data"
-        broker.offsetsPartitions = 2
-        broker.memoryBytes = 16 << 20
+        broker.options.offsetsPartitions = 2
+        broker.options.memoryBytes = 16 << 20
         broker.brokerConfigs = [
             "log.segment.bytes": "\((8 << 10) << generator.below(4))",
             "log.index.interval.bytes": "1024",

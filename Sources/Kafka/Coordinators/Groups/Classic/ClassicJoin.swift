@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 
 /// JoinGroup in a classic group.
 struct ClassicJoin {
@@ -39,7 +40,7 @@ struct ClassicJoin {
     }
 
     private func isFull(_ group: ClassicGroup) -> Bool {
-        group.members.count >= context.settings.maxGroupSize
+        group.members.count >= context.settings.options.maxGroupSize
     }
 
     /// A member without an id: a new one, or a static one that has restarted.

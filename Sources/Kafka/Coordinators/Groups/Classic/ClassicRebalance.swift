@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 
 /// The state transitions of a classic group; see ``ClassicGroup/State``.
 struct ClassicRebalance {
@@ -111,8 +112,8 @@ struct ClassicRebalance {
         group.syncDeadline = nil
         let wasEmpty = group.state == .empty
         group.transition(to: .preparingRebalance)
-        if wasEmpty && context.settings.initialRebalanceDelay > 0 {
-            let delay = context.settings.initialRebalanceDelay
+        if wasEmpty && context.settings.options.initialRebalanceDelay > 0 {
+            let delay = context.settings.options.initialRebalanceDelay
             group.initialDelayLeft = max(0, group.longestRebalanceTimeout - delay)
             group.joinDeadline = now + delay
             group.hasNewMember = false
@@ -179,7 +180,7 @@ struct ClassicRebalance {
         if let left = group.initialDelayLeft {
             // Somebody came during the delay: wait a little for more.
             if group.hasNewMember && left > 0 {
-                let extra = min(context.settings.initialRebalanceDelay, left)
+                let extra = min(context.settings.options.initialRebalanceDelay, left)
                 group.initialDelayLeft = left - extra
                 group.hasNewMember = false
                 group.joinDeadline = now + extra

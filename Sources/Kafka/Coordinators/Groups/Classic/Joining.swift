@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 
 /// Who sends a request to the coordinator.
 package struct GroupClient: Sendable {
@@ -45,7 +46,8 @@ struct Joining {
         guard isOfSaneSize && hasStorableNames else { return .invalidRequest }
         let session = Int64(request.sessionTimeoutMs)
         let isAllowed =
-            session >= settings.minSessionTimeout && session <= settings.maxSessionTimeout
+            session >= settings.options.minSessionTimeout
+            && session <= settings.options.maxSessionTimeout
         return isAllowed ? nil : .invalidSessionTimeout
     }
 

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ServerDefaults
 
 /// Converts a group between the classic and the consumer protocol, in one atomic write.
 struct GroupMigration {
@@ -144,7 +145,8 @@ struct GroupMigration {
         let id = group.id
         guard !group.members.isEmpty, group.classicMemberCount == group.members.count,
             context.settings.consumer.migrationPolicy.allowsDowngrade,
-            group.members.count <= context.settings.maxGroupSize, !context.decisions.isWriting(id),
+            group.members.count <= context.settings.options.maxGroupSize,
+            !context.decisions.isWriting(id),
             let value = classicRecord(of: group)
         else { return }
         let records = group.tombstones + [GroupRecords.group(id, value)]

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import ServerDefaults
 
 #if CHRONIK_PLANT
 import Platform
@@ -461,6 +462,6 @@ extension GroupSettings {
     /// Kafka holds the number of UTF-16 units against `offset.metadata.max.bytes`, not of bytes.
     fileprivate func allows(metadata: String) -> Bool {
         metadata.wireByteCount <= GroupRecords.maxNameBytes
-            && metadata.wireText.utf16.count <= offsetMetadataMaxBytes
+            && metadata.wireText.utf16.count <= options.offsetMetadataMaxBytes
     }
 }

@@ -1,0 +1,27 @@
+import Security
+
+/// Whether and how a node enforces ACLs.
+package struct AuthorizationOptions: Sendable {
+    package var isEnabled = false
+    /// With their names as the operator wrote them.
+    package var superUsers: [Principal] = []
+    /// Opens a resource to every client while no ACL matches it.
+    package var allowsEveryoneWithoutAcls = false
+
+    package init() {}
+}
+
+/// The settings that protect topics, and the setting that allows clients without a login.
+package struct ProtectionOptions: Sendable {
+    package var allowsTopicDeletion = true
+    package var allowsInternalTopicDeletion = false
+    package var allowsAnonymousClients = false
+    /// The fewest replicas of `__consumer_offsets`, if set.
+    package var offsetsReplicas: Int?
+    /// The fewest replicas of `__transaction_state`, if set.
+    package var transactionReplicas: Int?
+    /// The configured protections that the node lacks, each with its remedy; for the health report.
+    package var unmet: [String] = []
+
+    package init() {}
+}
