@@ -55,8 +55,6 @@ struct ConsumerGroupDescribeHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
     let groups: GroupService
 
-    private typealias Described = ConsumerGroupDescribeResponse.DescribedGroup
-
     func handle(
         _ request: ConsumerGroupDescribeRequest,
         _ context: RequestContext
@@ -64,7 +62,7 @@ struct ConsumerGroupDescribeHandler: RequestHandler {
         var response = ConsumerGroupDescribeResponse()
         var size = ResponseSize(limit: context.limits.maxResponseBytes)
         for id in request.groupIds.distinct(by: \.self) {
-            var group = await describe(id)
+            var group = await groups.describe(id, type: "consumer") { $0.describeConsumerGroup(id) }
             if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
                 group.authorizedOperations = context.access.authorizedOperations(onGroup: id)
             }
@@ -72,24 +70,6 @@ struct ConsumerGroupDescribeHandler: RequestHandler {
             response.groups.append(group)
         }
         return response
-    }
-
-    private func describe(_ id: String) async -> Described {
-        var refused = Described()
-        refused.groupId = id
-        guard !id.isEmpty else {
-            refused.errorCode = ErrorCode.invalidGroupId.rawValue
-            return refused
-        }
-        guard let found = await groups.read(key: id, { $0.describeConsumerGroup(id) }) else {
-            refused.errorCode = await groups.refusal(key: id).rawValue
-            return refused
-        }
-        if let found { return found }
-        // Admin clients go on to DescribeGroups.
-        refused.errorCode = ErrorCode.groupIdNotFound.rawValue
-        refused.errorMessage = "no consumer group has this id"
-        return refused
     }
 
     private static func leastBytes(of member: ConsumerGroupDescribeResponse.Member) -> Int {

@@ -125,7 +125,7 @@ extension ConsumerGroupDescribeRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.groupIds, ConsumerGroupDescribeResponse(), results: \.groups, oncePer: \.self) {
             id in
-            access.denial(of: .describe, on: .group(id)).map { Self.refusal(of: id, $0) }
+            access.denial(of: .describe, on: .group(id)).map { Group(id, $0.error, $0.message) }
         }
         .filtering(self) { response in
             response.groups = response.groups.map { Self.visible($0, access) }
@@ -138,18 +138,10 @@ extension ConsumerGroupDescribeRequest: AuthorizedRequest {
         }
         for topic in topics.map(\.topicName).distinct(by: \.self) {
             if let denial = access.denial(of: .describe, on: .topic(topic)) {
-                return refusal(of: group.groupId, denial)
+                return Group(group.groupId, denial.error, denial.message)
             }
         }
         return group
-    }
-
-    private static func refusal(of id: String, _ denial: Denial) -> Group {
-        var refused = Group()
-        (refused.groupId, refused.errorCode, refused.errorMessage) = (
-            id, denial.code, denial.message
-        )
-        return refused
     }
 }
 

@@ -68,8 +68,6 @@ struct ShareGroupDescribeHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...1
     let groups: GroupService
 
-    private typealias Described = ShareGroupDescribeResponse.DescribedGroup
-
     func handle(
         _ request: ShareGroupDescribeRequest,
         _ context: RequestContext
@@ -77,7 +75,7 @@ struct ShareGroupDescribeHandler: RequestHandler {
         var response = ShareGroupDescribeResponse()
         var size = ResponseSize(limit: context.limits.maxResponseBytes)
         for id in request.groupIds.distinct(by: \.self) {
-            var group = await describe(id)
+            var group = await groups.describe(id, type: "share") { $0.shares.describe(id) }
             if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
                 group.authorizedOperations = context.access.authorizedOperations(onGroup: id)
             }
@@ -92,23 +90,6 @@ struct ShareGroupDescribeHandler: RequestHandler {
             response.groups.append(group)
         }
         return response
-    }
-
-    private func describe(_ id: String) async -> Described {
-        var refused = Described()
-        refused.groupId = id
-        guard !id.isEmpty else {
-            refused.errorCode = ErrorCode.invalidGroupId.rawValue
-            return refused
-        }
-        guard let found = await groups.read(key: id, { $0.shares.describe(id) }) else {
-            refused.errorCode = await groups.refusal(key: id).rawValue
-            return refused
-        }
-        if let found { return found }
-        refused.errorCode = ErrorCode.groupIdNotFound.rawValue
-        refused.errorMessage = "no share group has this id"
-        return refused
     }
 }
 

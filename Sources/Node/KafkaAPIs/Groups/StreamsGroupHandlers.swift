@@ -78,8 +78,6 @@ struct StreamsGroupDescribeHandler: RequestHandler {
 
     let groups: GroupService
 
-    private typealias Described = StreamsGroupDescribeResponse.DescribedGroup
-
     func handle(
         _ request: StreamsGroupDescribeRequest,
         _ context: RequestContext
@@ -87,7 +85,7 @@ struct StreamsGroupDescribeHandler: RequestHandler {
         var response = StreamsGroupDescribeResponse()
         var size = ResponseSize(limit: context.limits.maxResponseBytes)
         for id in request.groupIds.distinct(by: \.self) {
-            var group = await describe(id)
+            var group = await groups.describe(id, type: "streams") { $0.describeStreamsGroup(id) }
             if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
                 group.authorizedOperations = context.access.authorizedOperations(onGroup: id)
             }
@@ -99,14 +97,6 @@ struct StreamsGroupDescribeHandler: RequestHandler {
             response.groups.append(group)
         }
         return response
-    }
-
-    private func describe(_ id: String) async -> Described {
-        guard !id.isEmpty else { return Described(id, .invalidGroupId) }
-        guard let found = await groups.read(key: id, { $0.describeStreamsGroup(id) }) else {
-            return Described(id, await groups.refusal(key: id))
-        }
-        return found ?? Described(id, .groupIdNotFound, "no streams group has this id")
     }
 
     private static func leastBytes(of member: StreamsGroupDescribeResponse.Member) -> Int {
@@ -122,11 +112,6 @@ struct StreamsGroupDescribeHandler: RequestHandler {
 }
 
 extension StreamsGroupDescribeResponse.DescribedGroup {
-    fileprivate init(_ id: String, _ error: ErrorCode, _ message: String? = nil) {
-        self.init()
-        (groupId, errorCode, errorMessage) = (id, error.rawValue, message)
-    }
-
     fileprivate var topics: [String] {
         (topology?.subtopologies ?? []).flatMap {
             $0.sourceTopics + $0.repartitionSinkTopics
