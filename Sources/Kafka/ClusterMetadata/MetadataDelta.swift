@@ -215,13 +215,4 @@ package struct MetadataDelta: Sendable {
             return Placement(change, new)
         }
     }
-
-    /// Partitions that have got another leader, or the same one in another term.
-    package var movedLeaders: [PartitionChange] {
-        partitions.filter { change in
-            guard let new = change.new else { return false }
-            let old = change.old?.leadership ?? .unknown
-            return old.leader != new.leadership.leader || old.epoch != new.leadership.epoch
-        }
-    }
 }

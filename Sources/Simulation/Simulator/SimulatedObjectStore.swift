@@ -23,7 +23,6 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
         package var gets = 0
         package var lists = 0
         package var deletes = 0
-        package var bytesWritten = 0
         package var bytesRead = 0
 
         package init() {}
@@ -54,7 +53,6 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
         _ precondition: PutCondition
     ) async throws(ObjectStoreError) {
         requests.puts += 1
-        requests.bytesWritten += body.count
         try await perform(key) { [self] () throws(ObjectStoreError) in
             guard condition != .full else { throw error(.noSpace, key, "the store is full") }
             // The body is read only now, as a request that outlives its timeout would.

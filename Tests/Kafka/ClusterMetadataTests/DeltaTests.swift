@@ -155,3 +155,14 @@ import Testing
         }
     }
 }
+
+extension MetadataDelta {
+    /// The partitions with a new leader or a new leader epoch.
+    fileprivate var movedLeaders: [PartitionChange] {
+        partitions.filter { change in
+            guard let new = change.new else { return false }
+            let old = change.old?.leadership ?? .unknown
+            return old.leader != new.leadership.leader || old.epoch != new.leadership.epoch
+        }
+    }
+}

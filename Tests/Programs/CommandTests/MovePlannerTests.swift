@@ -179,3 +179,21 @@ import Testing
         #expect(spread(after.nodes.map { after.replicaCount(on: $0.id) }) <= 1)
     }
 }
+
+extension ReplicaLayout {
+    fileprivate func replicaCount(on node: Int32) -> Int {
+        partitions.count { $0.replicas.contains(node) }
+    }
+    fileprivate func leaderCount(on node: Int32) -> Int {
+        partitions.count { $0.replicas.first == node }
+    }
+
+    fileprivate func applying(_ moves: [PartitionMove]) -> ReplicaLayout {
+        let targets = Dictionary(moves.map { ($0.partition, $0.to) }) { _, last in last }
+        var layout = self
+        for (index, partition) in partitions.enumerated() {
+            layout.partitions[index].replicas = targets[partition.id] ?? partition.replicas
+        }
+        return layout
+    }
+}

@@ -9,12 +9,6 @@ struct PartitionStatistics: Sendable, Equatable {
         replicas.values.filter { $0.leaderEpoch != nil }
             .max { $0.leaderEpoch ?? -1 < $1.leaderEpoch ?? -1 }
     }
-
-    /// The bytes of all replicas on disk.
-    var diskBytes: Int64 { replicas.values.reduce(0) { $0 &+ $1.localBytes } }
-
-    /// The sum drops when a node is away or restarts: for rates, use ``Traffic/since(_:)`` per replica.
-    var traffic: Traffic { replicas.values.reduce(Traffic()) { $0 + $1.traffic } }
 }
 
 /// The size of a volume.

@@ -11,7 +11,6 @@ struct ShareGroup {
     private(set) var topics: [KafkaUUID: ShareTopic] = [:]
 
     private(set) var memberBytes = 0
-    private(set) var topicBytes = 0
     /// Partitions that are starting or being deleted.
     private(set) var pendingCount = 0
 
@@ -27,9 +26,7 @@ struct ShareGroup {
     }
 
     mutating func apply(_ change: ShareChange) {
-        let growth = growth(by: change)
-        memberBytes += growth.members
-        topicBytes += growth.topics
+        memberBytes += growth(by: change).members
         switch change {
         case .epoch(let value): epochRecord = value
         case .subscription(let member, let value): members[member] = value
