@@ -4,27 +4,27 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// Carries frames between nodes over gRPC: a call of `RaftService.Stream` for each kind of frame.
+/// Carries frames between nodes over gRPC, with one `RaftService.Stream` call per kind of frame.
 ///
-/// Nothing is connected before there is something to send. Connections are gRPC's to make again,
-/// after a pause that grows to a second, or at once when the peer calls; a stream is opened again
-/// with the next frame. What was on its way when a stream broke may or may not have arrived.
+/// A connection is opened only when there is a frame to send. gRPC reconnects after a backoff of up
+/// to one second, or at once when the peer calls. The next frame reopens a broken stream. Frames
+/// that were in flight when a stream broke may or may not have arrived.
 package final class GRPCTransport: RaftTransport {
     package struct Configuration: Sendable {
-        /// Frames that wait for a peer, in bytes; what comes on top is dropped.
+        /// The maximum bytes of frames queued for a peer; further frames are dropped.
         package var maxQueuedBytes = 32 << 20
-        /// The same in frames.
+        /// The maximum number of frames queued for a peer.
         package var maxQueuedFrames = 4096
-        /// Frames of messages that waited together go as one of up to so many bytes.
+        /// The size up to which queued frames of messages are merged into one.
         package var maxMergedBytes = 1 << 20
         package var maxMessageBytes = 66 << 20
-        /// With them peers have to show a certificate.
+        /// If set, peers must present a certificate.
         package var credentials: CredentialFiles?
-        /// Goes with every call, for the peer's ``CallAuthenticator``.
+        /// Sent with every call, for the peer's ``CallAuthenticator``.
         package var token: ByteSlice?
         /// Stamps each stream as it is opened.
         package var verifier: (any PeerVerifier)?
-        /// How long a peer that refused a stream is left alone, in nanoseconds.
+        /// The nanoseconds to wait before reopening a stream that the peer refused.
         package var refusalPause = Int64.milliseconds(500)
         /// Called on the completion thread for each heartbeat: with the error if the peer is
         /// unreachable, and without one once it is sent on a call that was open before.
@@ -35,12 +35,12 @@ package final class GRPCTransport: RaftTransport {
 
     private struct Peers: ~Copyable {
         var addresses: [ReplicaID: SocketAddress] = [:]
-        /// Whom to tell; set by the start.
+        /// The receiver of stream events, which is set at the start.
         var events: PeerEvents?
         var streams: [StreamKey: PeerStream] = [:]
         var completions: CompletionThread?
         var credentials: ChannelCredentials?
-        /// Of streams to peers that are none any more, or elsewhere.
+        /// The gates of the stopping streams to peers that were removed or have moved.
         var leaving: [ThreadGate] = []
         var isStopped = false
     }
@@ -57,14 +57,14 @@ package final class GRPCTransport: RaftTransport {
     private let peers = Mutex(Peers())
     private let dropped = Atomic(0)
 
-    /// Makes the transport of a node; it sends nothing before it is started.
+    /// Creates a node's transport, which sends nothing before it is started.
     ///
     /// - Parameters:
-    ///   - identity: Who the node is.
-    ///   - loop: Where the delegate is told of unreachable peers.
-    ///   - configuration: Limits.
-    ///   - onFailure: Called on `loop` when a peer refuses this node's stream, or cannot be
-    ///     reached: for the log.
+    ///   - identity: The node's identity.
+    ///   - loop: The loop on which unreachable peers are reported to the delegate.
+    ///   - configuration: The limits and credentials.
+    ///   - onFailure: Called on `loop`, for logging, when a peer refuses this node's stream or
+    ///     cannot be reached.
     package init(
         identity: ServiceIdentity,
         loop: EventLoop,
@@ -77,7 +77,8 @@ package final class GRPCTransport: RaftTransport {
         self.onFailure = onFailure
     }
 
-    /// Tells from now on what becomes of what is sent; arriving frames come by the `RaftService`.
+    /// Starts sending, and reporting failures to `delegate`; frames arrive through the
+    /// `RaftService`.
     package func start(delegate: any RaftTransportDelegate) {
         let events = PeerEvents(delegate: delegate, loop: loop, onFailure: onFailure)
         peers.withLock { peers in
@@ -86,7 +87,7 @@ package final class GRPCTransport: RaftTransport {
         }
     }
 
-    /// Frames dropped so far, for want of room or of a connection.
+    /// The number of frames dropped so far, because a queue was full or there was no connection.
     package var droppedFrames: Int {
         let events = peers.withLock { $0.events }
         return dropped.load(ordering: .relaxed) + (events?.dropped.load(ordering: .relaxed) ?? 0)
@@ -100,13 +101,13 @@ package final class GRPCTransport: RaftTransport {
         }
     }
 
-    /// Tells where the other nodes are; callable at any time, from any thread.
+    /// Sets the addresses of the other nodes; callable at any time, from any thread.
     package func setPeers(_ addresses: [ReplicaID: SocketAddress]) {
         let known = peers.withLock { Set($0.addresses.keys) }
         for peer in known.union(addresses.keys) { setAddress(addresses[peer], of: peer) }
     }
 
-    /// A peer has called: what could not reach it before tries again at once.
+    /// Makes the failing streams to a peer reconnect at once, because the peer has just called.
     package func peerIsAlive(_ peer: ReplicaID) {
         let streams = peers.withLock { peers in
             PeerFrame.Stream.allCases.compactMap {
@@ -116,7 +117,7 @@ package final class GRPCTransport: RaftTransport {
         for stream in streams { stream.peerIsAlive() }
     }
 
-    /// Tells where a peer is, or that it is one no more.
+    /// Sets a peer's address, or removes the peer if it is `nil`.
     private func setAddress(_ address: SocketAddress?, of peer: ReplicaID) {
         peers.withLock { peers in
             guard peers.addresses[peer] != address else { return }
@@ -184,14 +185,14 @@ package final class GRPCTransport: RaftTransport {
     }
 }
 
-/// Whom the streams tell what became of them.
+/// Receives the failures of streams, and reports them on the loop.
 final class PeerEvents: Sendable {
     let dropped = Atomic(0)
     let clock: any Clock
     private let delegate: any RaftTransportDelegate
     private let loop: EventLoop
     private let onFailure: @Sendable (ReplicaID, RaftCallError) -> Void
-    /// Peers about to be reported: a report stands for all before it.
+    /// The peers with a scheduled report; one report covers all earlier failures.
     private let pending = Mutex<Set<ReplicaID>>([])
 
     init(

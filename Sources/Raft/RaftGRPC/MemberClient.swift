@@ -7,7 +7,7 @@ import Synchronization
 package final class MemberClient: Sendable {
     private let files: CredentialFiles?
     private let token: ByteSlice?
-    /// Made with the first call, and kept for the life of the process.
+    /// Created with the first call, and kept until the process exits.
     private let shared = Mutex<(CompletionThread, ChannelCredentials)?>(nil)
 
     package init(credentials: CredentialFiles?, token: ByteSlice?) {

@@ -6,30 +6,30 @@ import Synchronization
 
 /// The sending end of one stream to a peer.
 ///
-/// One request is under way at a time; what is sent meanwhile waits in a bounded queue, and frames
-/// of messages that waited together leave together: one encoded behind the other is the encoding
-/// of a frame with the messages of both.
+/// One request is in flight at a time, and later frames wait in a bounded queue. Queued frames of
+/// messages are sent together, since their concatenated encodings are the encoding of one frame
+/// with all their messages.
 ///
 /// | state | `call` | `isSending` | next |
 /// |---|---|---|---|
 /// | closed | nil | no | a frame opens a call |
-/// | sending | a call | yes | sent: the next, or open; broken: closed |
+/// | sending | a call | yes | sent: the next request, or open; broken: closed |
 /// | open | a call | no | a frame is sent; broken: closed |
-/// | broken while sending | nil | yes | the report of what was under way: closed, or a new call |
+/// | broken while sending | nil | yes | the pending send completes: closed, or a new call |
 final class PeerStream: Sendable {
     private struct State: ~Copyable {
         var queue: [ByteRope] = []
         var queuedBytes = 0
         var channel: GRPCChannel
-        /// Nobody was reached by the channel's last attempt.
+        /// Whether the channel's last connection attempt failed.
         var isFailing = false
         var call: ClientCall?
         var isSending = false
         var isStopped = false
-        /// Calls that have not ended, the open one among them.
+        /// The number of calls that have not ended, including the open one.
         var liveCalls = 0
         var whenQuiet: ThreadGate?
-        /// Nothing is opened before, in nanoseconds of the monotonic clock.
+        /// The earliest time to open a call, in nanoseconds of the monotonic clock.
         var opensAt = Int64.min
     }
 
@@ -81,10 +81,10 @@ final class PeerStream: Sendable {
         }
     }
 
-    /// The peer was heard of.
+    /// Replaces a failing channel, because the peer has just called.
     ///
-    /// A channel that has failed refuses calls until it is connected again, which it tries after a
-    /// pause. A new one tries at once, and calls wait for that.
+    /// A failed channel refuses calls until it has reconnected, which it tries only after a
+    /// backoff. A new channel tries at once, and calls wait for that attempt.
     func peerIsAlive() {
         state.withLock { state in
             guard state.isFailing, !state.isStopped else { return }
@@ -95,7 +95,7 @@ final class PeerStream: Sendable {
 
     /// Ends the stream.
     ///
-    /// - Parameter gate: Opened when nothing is under way any more.
+    /// - Parameter gate: Opened once no call or send is pending.
     func stop(_ gate: ThreadGate) {
         let call = state.withLock { state in
             state.isStopped = true
@@ -118,7 +118,7 @@ final class PeerStream: Sendable {
         openGateIfQuiet(&state)
     }
 
-    /// Sends what waits; only whoever has set `isSending`.
+    /// Sends the queued frames; only the caller that set `isSending` may call this.
     private func pump() {
         let (open, batch) = state.withLock { state -> (ClientCall?, [ByteRope]) in
             let batch = takeBatch(from: &state)
@@ -160,8 +160,8 @@ final class PeerStream: Sendable {
                     state.isFailing = false
                     return state.call === call
                 }
-                // gRPC reports a write that it has only buffered, and may do so after the call's
-                // end. Only a call that has outlasted a heartbeat shows that the peer is there.
+                // gRPC reports success for a write that it has only buffered, even after the call's
+                // end. Only a call that has outlasted a heartbeat shows that the peer is reachable.
                 if kind == .liveness, isOpen, !isFirst { configuration.onHeartbeat(peer, nil) }
             } else {
                 lost(call, nil)
@@ -170,7 +170,7 @@ final class PeerStream: Sendable {
         }
     }
 
-    /// A new call; `nil` when the stream was stopped.
+    /// Opens a new call, or returns `nil` if the stream was stopped.
     private func openCall() -> ClientCall? {
         let call = state.withLock { $0.channel }.open(.stream)
         let isStopped = state.withLock { state in
@@ -190,7 +190,7 @@ final class PeerStream: Sendable {
         return call
     }
 
-    /// The call is over: what waited for it is dropped.
+    /// Handles the end of a call, and drops the frames that were queued for it.
     private func lost(_ call: ClientCall, _ result: Result<ByteSlice, RaftCallError>?) {
         var failure: RaftCallError?
         if case .failure(let error) = result { failure = error }
@@ -219,7 +219,7 @@ final class PeerStream: Sendable {
 extension RaftCallError {
     package var isUnreachable: Bool { if case .unreachable = self { true } else { false } }
 
-    /// Whether the peer is there and wants nothing from this node.
+    /// Whether the peer is reachable but refused this node's stream.
     fileprivate var isRefusal: Bool {
         switch self {
         case .unreachable, .cancelled, .deadlineExceeded: false

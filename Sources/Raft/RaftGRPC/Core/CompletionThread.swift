@@ -2,17 +2,17 @@ import CGRPC
 import Glibc
 import Synchronization
 
-/// What to do when gRPC reports that a batch is done; whether it succeeded is the argument.
+/// The callback for a gRPC batch, which receives whether the batch succeeded.
 ///
-/// Lives on as gRPC's tag from when the batch is started until it is reported.
+/// It is retained as gRPC's tag from the start of the batch until its completion.
 final class Completion {
     private let body: @Sendable (Bool) -> Void
 
     private init(_ body: @escaping @Sendable (Bool) -> Void) { self.body = body }
 
-    /// Starts a batch under a tag of its own.
+    /// Starts a batch with a new tag.
     ///
-    /// A precondition: the batch is one that gRPC takes; only a mistake of ours is refused.
+    /// It traps if gRPC refuses the batch, which can only be a programming error.
     static func expect(
         _ body: @escaping @Sendable (Bool) -> Void,
         from start: (UnsafeMutableRawPointer) -> grpc_call_error
@@ -32,10 +32,10 @@ final class Completion {
     }
 }
 
-/// A completion queue, and the thread on which its batches are reported.
+/// A completion queue, and the thread on which its batches complete.
 ///
-/// The thread also does gRPC's own polling and reading. What it calls must be short and must not
-/// touch what belongs to an event loop.
+/// The thread also does gRPC's own polling and reading. Its callbacks must be short, and must not
+/// touch the state of an event loop.
 final class CompletionThread: @unchecked Sendable {
     // Unchecked: the queue is gRPC's and safe to use from any thread.
     let queue: OpaquePointer
@@ -63,7 +63,7 @@ final class CompletionThread: @unchecked Sendable {
         thread.withLock { $0 = handle }
     }
 
-    /// Ends the thread once everything still under way was reported; waits for that.
+    /// Waits until all pending batches have completed, and ends the thread.
     func stop() {
         guard let handle = thread.withLock({ $0.take() }) else { return }
         grpc_completion_queue_shutdown(queue)

@@ -4,9 +4,9 @@ import CGRPC
 /// Below this length a piece is copied rather than shared with gRPC.
 private let shareThreshold = 1024
 
-/// A message for gRPC to send; large pieces are shared, not copied.
+/// Creates a message for gRPC to send; large pieces are shared, not copied.
 ///
-/// Sending consumes it: one for each send.
+/// Sending consumes the buffer, so create one per send.
 func makeByteBuffer(_ ropes: [ByteRope]) -> UnsafeMutablePointer<grpc_byte_buffer> {
     var slices: [grpc_slice] = []
     for rope in ropes {
@@ -43,7 +43,7 @@ private func makeSlice(_ bytes: ByteSlice) -> grpc_slice {
     )
 }
 
-/// A copy of a received message in one piece; `nil` when it cannot be read.
+/// Returns a contiguous copy of a received message, or `nil` if it cannot be read.
 func copyBytes(_ buffer: UnsafeMutablePointer<grpc_byte_buffer>) -> ByteSlice? {
     let count = grpc_byte_buffer_length(buffer)
     let storage = ByteStorage(capacity: count)
@@ -52,7 +52,7 @@ func copyBytes(_ buffer: UnsafeMutablePointer<grpc_byte_buffer>) -> ByteSlice? {
 }
 
 extension UnsafeMutablePointer<cgrpc_call> {
-    /// The message just received, which is the caller's now; `nil` when there is none.
+    /// Takes ownership of the message that was just received; `nil` if there is none.
     func takeMessage() -> ByteSlice? {
         guard let buffer = pointee.message else { return nil }
         pointee.message = nil
@@ -61,7 +61,7 @@ extension UnsafeMutablePointer<cgrpc_call> {
     }
 }
 
-/// The bytes of a slice as text; what is no UTF-8 is repaired.
+/// Decodes a slice as text, replacing invalid UTF-8.
 func text(of slice: borrowing grpc_slice) -> String {
     var slice = copy slice
     let bytes = UnsafeRawBufferPointer(

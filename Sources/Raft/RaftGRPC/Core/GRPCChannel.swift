@@ -2,12 +2,12 @@ import Bytes
 import CGRPC
 import Platform
 
-/// A connection to another node that gRPC makes, keeps and makes again, waiting longer each time.
+/// A connection to another node, which gRPC opens, maintains and reopens with backoff.
 final class GRPCChannel: @unchecked Sendable {
     // Unchecked: gRPC's channels are safe to use from any thread.
     fileprivate let channel: OpaquePointer
     private let completions: CompletionThread
-    /// Goes with every call, for the peer's ``CallAuthenticator``.
+    /// Sent with every call, for the peer's ``CallAuthenticator``.
     private let token: ByteSlice?
 
     init(
@@ -31,7 +31,7 @@ final class GRPCChannel: @unchecked Sendable {
             ("grpc.dns_min_time_between_resolutions_ms", 1000),
             ("grpc.initial_reconnect_backoff_ms", 100),
             ("grpc.max_reconnect_backoff_ms", 1000),
-            // How long an attempt may take, in spite of its name.
+            // Despite its name, this is the timeout of one connection attempt.
             ("grpc.min_reconnect_backoff_ms", 2000),
             ("grpc.keepalive_time_ms", 10_000),
             ("grpc.keepalive_timeout_ms", 5_000),
@@ -51,7 +51,7 @@ final class GRPCChannel: @unchecked Sendable {
 
     deinit { grpc_channel_destroy(channel) }
 
-    /// A call with one request and one answer; `body` is called on gRPC's thread.
+    /// Makes a unary call; `body` is called on gRPC's thread.
     func call(
         _ method: RaftService.Method,
         _ request: ByteRope,
@@ -61,18 +61,18 @@ final class GRPCChannel: @unchecked Sendable {
         open(method, within: nanoseconds).ask(request, body)
     }
 
-    /// A call with many requests and one answer; see ``ClientCall``.
+    /// Opens a client-streaming call; see ``ClientCall``.
     func open(_ method: RaftService.Method, within nanoseconds: Int64 = -1) -> ClientCall {
         ClientCall(self, completions, method, token: token, within: nanoseconds)
     }
 }
 
-/// One call at the client, from any thread.
+/// The client side of one call, usable from any thread.
 ///
-/// Every batch under way holds on to the call, so that what gRPC writes to is there until then.
+/// Every pending batch retains the call, so that the memory that gRPC writes to stays valid.
 final class ClientCall: @unchecked Sendable {
-    // Unchecked: gRPC's calls are safe to use from any thread; what it writes is only looked at in
-    // the report of the batch that asked for it.
+    // Unchecked: gRPC's calls are safe to use from any thread, and their output is read only in the
+    // completion of the batch that requested it.
     private let call: UnsafeMutablePointer<cgrpc_call>
     /// Kept alive: a call that waits for name resolution on a destroyed channel may never end.
     private let owner: GRPCChannel
@@ -105,7 +105,7 @@ final class ClientCall: @unchecked Sendable {
 
     /// Opens a stream of requests.
     ///
-    /// - Parameter ended: Called once, when there is an answer or the call is broken.
+    /// - Parameter ended: Called once, with the response or the error that ended the call.
     func begin(_ ended: @escaping @Sendable (Result<ByteSlice, RaftCallError>) -> Void) {
         let begun = Completion.makeTag { [self] _ in _ = self }
         Completion.expect({ [self] _ in ended(result()) }) { tag in
@@ -113,7 +113,7 @@ final class ClientCall: @unchecked Sendable {
         }
     }
 
-    /// Sends the next request; one at a time.
+    /// Sends the next request; only one may be in flight.
     func send(_ request: [ByteRope], _ sent: @escaping @Sendable (Bool) -> Void) {
         Completion.expect({ [self] succeeded in
             _ = self
@@ -121,7 +121,7 @@ final class ClientCall: @unchecked Sendable {
         }) { tag in cgrpc_send(call, makeByteBuffer(request), tag) }
     }
 
-    /// No more requests.
+    /// Signals that no more requests follow.
     func halfClose() {
         Completion.expect({ [self] _ in _ = self }) { tag in cgrpc_half_close(call, tag) }
     }

@@ -1,10 +1,10 @@
 import CGRPC
 import Platform
 
-/// What channels show of themselves, and whom they trust.
+/// The certificate that channels present, and the authorities that they trust.
 ///
-/// With files, the certificate of the node called must name the host at which it is called. gRPC
-/// looks at the files every second; new connections are made with what it finds.
+/// With files, the called node's certificate must name the host at which it is called. gRPC rereads
+/// the files every second, and uses the result for new connections.
 final class ChannelCredentials: @unchecked Sendable {
     // Unchecked: gRPC's credentials are safe to use from any thread.
     let pointer: OpaquePointer

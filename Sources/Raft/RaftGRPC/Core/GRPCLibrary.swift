@@ -1,6 +1,6 @@
 import CGRPC
 
-/// gRPC's C core, which comes into the process with its first use.
+/// gRPC's C core, which is loaded on first use.
 package enum GRPCLibrary {
     /// Why gRPC cannot be used.
     package struct Missing: Error, CustomStringConvertible {
@@ -9,12 +9,13 @@ package enum GRPCLibrary {
         package var description: String { "gRPC cannot be loaded: \(reason)" }
     }
 
-    /// Brings the library in, which takes its time, unless it is there already.
+    /// Loads the library, which is slow, unless it is already loaded.
     package static func load() throws(Missing) {
         if let reason = cgrpc_load() { throw Missing(reason: String(cString: reason)) }
     }
 
-    /// For those who made sure, or cannot go on without.
+    /// Loads and initializes the library, and traps if it is missing; call ``load()`` first to
+    /// check.
     static let initialized: Void = {
         do throws(Missing) {
             try load()

@@ -4,23 +4,23 @@ import Platform
 import RaftRuntime
 import Synchronization
 
-/// Serves the `RaftService` to connections that are handed over, or on a port of its own.
+/// Serves the `RaftService` on connections that are handed over, or on its own port.
 ///
-/// gRPC takes a dozen threads and some megabytes: nothing of it is started before the first
-/// connection.
+/// gRPC uses a dozen threads and several megabytes, so it starts only with the first connection.
 package final class GRPCServer: @unchecked Sendable {
     // Unchecked: the server is gRPC's, safe to use from any thread, and made under the lock.
     package struct Configuration: Sendable {
         /// A larger message is refused with RESOURCE_EXHAUSTED.
         package var maxMessageBytes = 66 << 20
-        /// More at once, streams among them, are refused with RESOURCE_EXHAUSTED.
+        /// The limit on concurrent calls, including streams; more are refused with
+        /// RESOURCE_EXHAUSTED.
         package var maxCalls = 1024
-        /// More at once on one connection wait at the client.
+        /// The limit on concurrent calls per connection; more wait at the client.
         package var maxCallsPerConnection = 256
-        /// A connection that does not answer a ping in so many milliseconds is dead.
+        /// A connection is closed if it does not respond to a ping within this time.
         package var keepaliveTimeoutMilliseconds = 10_000
         package var keepaliveIntervalMilliseconds = 10_000
-        /// With them callers of a port of its own have to show a certificate.
+        /// If set, callers on the server's own port must present a certificate.
         package var credentials: CredentialFiles?
 
         package init() {}
@@ -38,7 +38,7 @@ package final class GRPCServer: @unchecked Sendable {
         case stopped
     }
 
-    /// Calls waited for at once: how many may arrive between two looks of the thread.
+    /// The number of calls requested in advance, which is how many may arrive between two polls.
     private static let requestedCalls = 16
 
     private let configuration: Configuration
@@ -48,7 +48,7 @@ package final class GRPCServer: @unchecked Sendable {
 
     private struct Calls {
         var live: [ObjectIdentifier: ServerCall] = [:]
-        /// Set by whoever waits for the last one to go.
+        /// Set by a caller that waits until the last call is released.
         var whenEmpty: ThreadGate?
     }
 
@@ -57,14 +57,13 @@ package final class GRPCServer: @unchecked Sendable {
         self.configuration = configuration
     }
 
-    /// Calls under way.
+    /// The number of calls in progress.
     package var callCount: Int { calls.withLock { $0.live.count } }
 
-    /// Takes over a connected socket, on which the client has yet to be answered its preface.
+    /// Takes over a connected socket whose HTTP/2 preface has had no response yet.
     ///
-    /// The descriptor is the server's from here on, also when it is stopped.
-    ///
-    /// The first is kept waiting until gRPC has been loaded and started.
+    /// The server owns the descriptor from now on, even if it is stopped. The first connection
+    /// waits until gRPC has been loaded and started.
     package func adopt(_ connection: AcceptedConnection) throws(GRPCLibrary.Missing) {
         let descriptor = connection.descriptor
         do throws(GRPCLibrary.Missing) {
@@ -81,7 +80,7 @@ package final class GRPCServer: @unchecked Sendable {
         cgrpc_server_adopt(running.server, descriptor)
     }
 
-    /// Listens by itself; only as its first use.
+    /// Listens on the server's own port; allowed only as the server's first use.
     ///
     /// - Returns: The port, which the system chose if it was 0.
     package func listen(on address: SocketAddress) throws(NetworkError) -> UInt16 {
@@ -111,7 +110,7 @@ package final class GRPCServer: @unchecked Sendable {
             if calls.live.isEmpty { isEmpty.open() } else { calls.whenEmpty = isEmpty }
             return Array(calls.live.values)
         }
-        // Whoever still works on one of them finds it finished.
+        // A handler that is still working on one of these calls finds it finished.
         for call in left { call.finish(.failure(.raft(.stopped))) }
         grpc_server_cancel_all_calls(running.server)
         isEmpty.wait()
@@ -168,7 +167,7 @@ package final class GRPCServer: @unchecked Sendable {
             ("grpc.http2.min_ping_interval_without_data_ms", 1000),
             ("grpc.so_reuseport", 0),
             ("grpc.server_handshake_timeout_ms", 5_000),
-            // Those of nodes have a stream open.
+            // Connections from nodes are never idle, because they have a stream open.
             ("grpc.max_connection_idle_ms", 60_000),
         ])
         let made = arguments.withUnsafe { cgrpc_server_create($0.baseAddress, $0.count) }
@@ -183,7 +182,7 @@ package final class GRPCServer: @unchecked Sendable {
             onRelease: { [self] call in released(call) }
         )
         call.accept(from: running.server, running.completions.queue) { [self] succeeded in
-            // Not when the server is being stopped.
+            // The request fails when the server is being stopped.
             guard succeeded else { return }
             requestCall(running)
             let count = calls.withLock { calls in

@@ -3,24 +3,24 @@ import CGRPC
 import Glibc
 import Synchronization
 
-/// One call at the server, from any thread.
+/// The server side of one call, usable from any thread.
 ///
-/// What gRPC writes to lives until the call is finished and every batch was reported; a batch that
-/// would come after that is not started.
+/// The memory that gRPC writes to stays valid until the call is finished and every batch has
+/// completed. No batch is started after that.
 final class ServerCall: @unchecked Sendable {
-    // Unchecked: gRPC's calls are safe to use from any thread; `message` is only looked at by the
-    // report of the one receive under way, the rest before the call is handed on.
+    // Unchecked: gRPC's calls are safe to use from any thread. `message` is read only by the
+    // completion of the one pending receive, and the rest is set before the call is shared.
     private let call: UnsafeMutablePointer<cgrpc_call>
     private let isFinished = Atomic(false)
     private let hasEnded = Atomic(false)
-    /// The caller has said something.
+    /// Whether any receive has completed.
     private let hasSpoken = Atomic(false)
-    /// Batches under way, and one more until the call is finished.
+    /// The number of pending batches, plus one until the call is finished.
     private let uses = Atomic(1)
     private let onOversized: @Sendable () -> Void
     private let onRelease: @Sendable (ServerCall) -> Void
 
-    /// What is called; known once it has begun.
+    /// The called method's path, which is set by ``begin()``.
     private(set) var path = ""
     private var deadline = gpr_timespec()
 
@@ -37,7 +37,7 @@ final class ServerCall: @unchecked Sendable {
         self.onRelease = onRelease
     }
 
-    /// Waits for a client to call; after a failure the call is gone.
+    /// Waits for a client's call; after a failure, the call's memory is freed.
     func accept(
         from server: OpaquePointer,
         _ queue: OpaquePointer,
@@ -49,7 +49,7 @@ final class ServerCall: @unchecked Sendable {
         }) { tag in cgrpc_request_call(server, queue, call, tag) }
     }
 
-    /// Call once a client has called.
+    /// Reads the call's details; call it once a client's call has arrived.
     func begin() {
         path = text(of: call.pointee.details.method)
         deadline = call.pointee.details.deadline
@@ -58,10 +58,10 @@ final class ServerCall: @unchecked Sendable {
         }
     }
 
-    /// Whether nobody waits for the answer any more.
+    /// Whether the call has ended, so that no client waits for the response.
     var isOver: Bool { hasEnded.load(ordering: .acquiring) }
 
-    /// What the caller's certificate is, PEM; `nil` when it has shown none, or the call is over.
+    /// The caller's certificate in PEM; `nil` if it presented none, or the call is over.
     var certificate: ByteSlice? {
         guard hold() else { return nil }
         defer { release() }
@@ -80,16 +80,16 @@ final class ServerCall: @unchecked Sendable {
         return ByteSlice(copying: UnsafeRawBufferPointer(start: start, count: count))
     }
 
-    /// Time left for the answer; `Int64.max` when the caller set none.
+    /// The time left until the deadline; `Int64.max` if the caller set none.
     var nanosecondsLeft: Int64 { cgrpc_nanoseconds_until(deadline) }
 
-    /// The next message; `nil` when there are no more, or the call is broken.
+    /// Receives the next message, or `nil` if there are no more or the call is broken.
     ///
-    /// Nothing happens when the call is finished.
+    /// It does nothing if the call is finished.
     func receive(_ body: @escaping @Sendable (ByteSlice?) -> Void) {
         start(
             { [self] succeeded in
-                // A message was there, and gRPC itself did not take it.
+                // A message arrived, but gRPC refused it.
                 if !succeeded && cgrpc_call_had_message(call) != 0 { onOversized() }
                 hasSpoken.store(true, ordering: .relaxed)
                 body(succeeded ? call.takeMessage() : nil)
@@ -98,12 +98,12 @@ final class ServerCall: @unchecked Sendable {
         )
     }
 
-    /// Ends a call of which nothing has come yet.
+    /// Ends the call if no message has arrived yet.
     func finishIfIdle() {
         if !hasSpoken.load(ordering: .relaxed) { finish(.failure(.deadlineExceeded)) }
     }
 
-    /// Ends the call; a second time does nothing.
+    /// Ends the call, unless it has already been finished.
     func finish(_ result: Result<ByteRope, RaftCallError>) {
         guard !isFinished.exchange(true, ordering: .acquiringAndReleasing) else { return }
         switch result {
@@ -152,7 +152,7 @@ final class ServerCall: @unchecked Sendable {
         return true
     }
 
-    /// Keeps what gRPC writes to until ``release()``; false when it is gone.
+    /// Retains the memory that gRPC writes to until ``release()``; false if it is already freed.
     private func hold() -> Bool {
         var known = uses.load(ordering: .acquiring)
         while known > 0 {

@@ -1,6 +1,6 @@
 import Bytes
 
-/// The messages of `proto/raft_rpc.proto` by their names: to compare our codec with others.
+/// The messages of `proto/raft_rpc.proto` by name, for comparing our codec with others.
 package enum MessageCatalog {
     private static let types: [String: any (ProtobufMessage & SendableMetatype).Type] = [
         "CallHeader": CallHeader.self,
@@ -21,7 +21,7 @@ package enum MessageCatalog {
         "ErrorDetail": ErrorDetail.self,
     ]
 
-    /// What becomes of a message when we decode it and encode it again; `nil` for what is none.
+    /// Decodes a message and encodes it again; returns `nil` for an unknown name or invalid bytes.
     package static func reencoded(_ name: String, _ bytes: ByteSlice) -> ByteSlice? {
         guard let type = types[name] else { return nil }
         return try? type.init(protobuf: bytes).encoded().joined()

@@ -3,7 +3,7 @@ import ProtobufWire
 import Raft
 import RaftRuntime
 
-// What the generated coding of Raft's own types needs: the value of each type before its first
+// Support for the generated coding of Raft's own types: the value of each type before its first
 // field is decoded, and the coding of the properties whose types Protobuf does not have.
 
 extension RaftEntry {

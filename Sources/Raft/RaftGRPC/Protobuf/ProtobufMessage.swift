@@ -1,15 +1,15 @@
 import Bytes
 import ProtobufWire
 
-/// Something that is a message in `proto/raft_rpc.proto`.
+/// A message of `proto/raft_rpc.proto`.
 protocol ProtobufMessage {
-    /// The message without any field.
+    /// Creates the message with all fields at their defaults.
     init()
 
     /// Writes the fields that are not at their default.
     func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink)
 
-    /// Takes a field; one it does not know it ignores.
+    /// Decodes one field, and ignores an unknown one.
     mutating func decode(
         _ field: ProtobufField,
         _ budget: inout ProtobufBudget
@@ -19,10 +19,10 @@ protocol ProtobufMessage {
     mutating func finishDecoding()
 }
 
-/// How many more repeated elements a message may have, at any depth.
+/// The number of further repeated elements that a message may have, at any depth.
 ///
-/// An element of two bytes on the wire can be a hundred in memory: this keeps what a peer can make
-/// us allocate in proportion to what it has to send.
+/// An element of two bytes on the wire can take a hundred in memory. The budget keeps the memory
+/// that a peer can make us allocate in proportion to the bytes that it sends.
 struct ProtobufBudget {
     static let elementLimit = 1 << 19
 
@@ -47,7 +47,8 @@ extension ProtobufMessage {
 
     mutating func finishDecoding() {}
 
-    /// Takes the fields of `bytes` beside those it has: what a field given twice means.
+    /// Merges the fields of `bytes` into the message, as Protobuf requires for a field that occurs
+    /// twice.
     mutating func merge(_ bytes: ByteSlice, _ budget: inout ProtobufBudget) throws(ProtobufError) {
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() { try decode(field, &budget) }
@@ -149,7 +150,7 @@ extension ProtobufField {
         place.append(try Self.text(value))
     }
 
-    /// Numbers come packed or one by one.
+    /// Appends numbers, which may be packed or unpacked.
     func append(
         to place: inout [UInt64],
         _ budget: inout ProtobufBudget

@@ -1,9 +1,9 @@
 import Bytes
 
-/// Where a message puts its fields: into bytes, or into a count of bytes.
+/// The destination of a message's fields, which either writes bytes or counts them.
 ///
-/// A message within another is preceded by its length, so everything but the outermost is gone
-/// through once to count and once to write; payloads are not looked at for either.
+/// A nested message is preceded by its length, so it is traversed once to count and once to write.
+/// Neither pass reads the payloads.
 protocol ProtobufSink: ~Copyable {
     mutating func varint(_ value: UInt64)
     mutating func raw(_ bytes: ByteSlice)
@@ -60,7 +60,7 @@ extension ProtobufSink where Self: ~Copyable {
         raw(bytes)
     }
 
-    /// In memory, all of it.
+    /// Writes a rope, all of which must be in memory.
     mutating func field(_ number: UInt32, _ bytes: ByteRope) {
         guard !bytes.isEmpty else { return }
         header(number, count: bytes.count)
@@ -88,7 +88,7 @@ extension ProtobufSink where Self: ~Copyable {
         for message in messages { field(number, message) }
     }
 
-    /// Packed.
+    /// Writes numbers in packed form.
     mutating func field(_ number: UInt32, _ values: [UInt64]) {
         guard !values.isEmpty else { return }
         var counter = ProtobufCounter()

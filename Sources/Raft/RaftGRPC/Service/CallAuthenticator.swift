@@ -7,7 +7,7 @@ package protocol CallAuthenticator: Sendable {
     /// `token` is the metadata `chronik-token-bin`; `certificate` is PEM, and already verified.
     func check(token: ByteSlice?, certificate: ByteSlice?) throws
 
-    /// The same for `ExchangeMembers`, whose caller may not know the cluster's name yet.
+    /// Checks a call of `ExchangeMembers`, whose caller may not know the cluster's name yet.
     func checkMemberCall(token: ByteSlice?) throws
 
     /// Whether the certificate names the host; true without TLS.

@@ -3,13 +3,14 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// Catches what replicas answer to calls on its way to the wire.
+/// A transport that intercepts the replicas' responses to gRPC calls.
 ///
-/// A replica answers by sending a message to whoever asked. For the duration of a call there is a
-/// question here, under group, asker and what would answer it; the first message that does goes to
-/// the call and not to the wire, for whoever asked by a call listens there. Everything else passes.
+/// A replica responds by sending a message to the requester. While a call waits, it is registered
+/// here under its group and caller, with a test for its response. The first matching message goes
+/// to the call instead of the wire, since the caller expects it there. All other frames pass
+/// through.
 ///
-/// The node gives its replicas this instead of the transport itself, whichever that is.
+/// The node gives its replicas this wrapper instead of the underlying transport.
 package final class CallResponses: RaftTransport {
     private struct Place: Hashable {
         let group: UInt64
@@ -23,7 +24,7 @@ package final class CallResponses: RaftTransport {
 
     private let wire: any RaftTransport
     private let questions = Mutex<[Place: [Question]]>([:])
-    /// Mostly nobody asks: then `send` does not even take the lock.
+    /// The number of waiting calls; it is usually 0, and then `send` does not take the lock.
     private let count = Atomic(0)
 
     package init(over wire: any RaftTransport) { self.wire = wire }
@@ -66,9 +67,10 @@ package final class CallResponses: RaftTransport {
         return question
     }
 
-    /// Asks a replica something and waits for what it answers.
+    /// Sends a request to a replica, and waits for its response.
     ///
-    /// `deliver` hands the question over; it is called when an answer can be taken.
+    /// `deliver` passes the request to the replica, and is called once the response can be
+    /// intercepted.
     func ask(
         group: UInt64,
         as peer: ReplicaID,
@@ -100,17 +102,17 @@ package final class CallResponses: RaftTransport {
     }
 }
 
-/// What can be the answer to a call.
+/// A replica's response to a call.
 enum ReplicaResponse: Sendable, Equatable {
     case message(Message)
     case snapshot(SnapshotResponse)
 }
 
 extension Message {
-    /// Whether a message to the same replica's asker answers this one.
+    /// Returns whether `reply`, sent to this message's sender, is the response to this message.
     ///
-    /// Raft's answers do not name what they answer, but they can be told by what they say: that is
-    /// all that the asker would go by, too.
+    /// Raft's responses do not identify their request, so they are matched by their content, which
+    /// is also all that the requester would use.
     func isCompleted(by reply: Message) -> Bool {
         guard reply.to == from, reply.term >= term else { return false }
         switch (body, reply.body) {
@@ -129,7 +131,7 @@ extension Message {
     }
 }
 
-/// A value somebody waits for, kept once; later ones are passed over.
+/// A result that a task waits for; only the first one is kept.
 final class PendingResponse<Value: Sendable>: Sendable {
     private enum State {
         case empty
@@ -155,7 +157,7 @@ final class PendingResponse<Value: Sendable>: Sendable {
         waiting?.resume(returning: result)
     }
 
-    /// One waits at a time.
+    /// Waits for the result; only one task may wait at a time.
     func value() async throws(RaftCallError) -> Value {
         let result = await withUnsafeContinuation {
             (continuation: UnsafeContinuation<Result<Value, RaftCallError>, Never>) in

@@ -6,8 +6,8 @@ import Synchronization
 
 /// The server's end of a stream of frames from another node.
 ///
-/// Frames are decoded on gRPC's thread and handed over on the peer's loop. At most `window` of them
-/// wait there; beyond that the stream is not read on, and the sender feels it.
+/// Frames are decoded on gRPC's thread and delivered on the peer's loop. At most `window` frames
+/// wait there. Beyond that, reading pauses, which applies back-pressure to the sender.
 final class FrameStream: Sendable {
     private static let window = 32
 
@@ -42,7 +42,7 @@ final class FrameStream: Sendable {
         }
     }
 
-    /// Checks who sends before anything is taken from it; only then reads on.
+    /// Verifies the sender before delivering any frame or reading further.
     private func open(_ request: StreamRequest) {
         guard let header = request.header else {
             return nonsense("a stream without a header")
@@ -79,7 +79,7 @@ final class FrameStream: Sendable {
         service.delegate.received(frame, from: ReplicaID(header.from))
     }
 
-    /// The sender is done, or gone; what it sent before is taken first.
+    /// Ends the call after the sender has finished or gone, once its earlier frames are delivered.
     private func end() {
         let header = header.withLock { $0 }
         service.loop(of: header?.from ?? 0).execute { [self] in

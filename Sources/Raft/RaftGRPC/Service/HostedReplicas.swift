@@ -3,9 +3,9 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// The replicas of a node as calls reach them, whichever loop they live on.
+/// Gives calls access to a node's replicas, on whichever loop they run.
 ///
-/// What a node's ``RaftServiceHandler`` does for calls that are about one group, it does by this.
+/// A node's ``RaftServiceHandler`` uses it for the calls that concern one group.
 package final class HostedReplicas: Sendable {
     private let managers: [RaftReplicaManager]
     private let placement: RaftDispatcher.Placement
@@ -30,7 +30,7 @@ package final class HostedReplicas: Sendable {
         }
     }
 
-    /// Only at the leader; elsewhere the leader is named.
+    /// Returns a read index on the leader; on another replica the error names the leader.
     package func readIndex(of group: UInt64) async throws(RaftCallError) -> ReadIndexResponse {
         try await ask(group) { replica, done in
             let info = replica.info
@@ -48,14 +48,14 @@ package final class HostedReplicas: Sendable {
         }
     }
 
-    /// Only at the leader; elsewhere the leader is named.
+    /// Proposes a payload on the leader; on another replica the error names the leader.
     package func write(
         _ payload: ByteSlice,
         to group: UInt64
     ) async throws(RaftCallError) -> ForwardWriteResponse {
         try await ask(group) { replica, done in
             let info = replica.info
-            // Where a leader puts the next entry.
+            // The index at which a leader appends the next entry.
             let index = info.lastIndex + 1
             replica.propose(RaftPayload(payload)) { result in
                 done(
@@ -71,7 +71,7 @@ package final class HostedReplicas: Sendable {
         }
     }
 
-    /// Runs on the loop of a group, and comes back with what is said there.
+    /// Runs `body` on a group's loop, and returns the result that it reports.
     private func ask<HandlerResponse: Sendable>(
         _ group: UInt64,
         _ body:

@@ -1,39 +1,40 @@
 import ProtobufWire
 import RaftRuntime
 
-/// Why a call of the `RaftService` did not do what it was for.
+/// The reason why a call of the `RaftService` failed.
 package enum RaftCallError: Error, Equatable, Sendable {
-    /// What the replica or the node says.
+    /// An error from the replica or the node.
     case raft(RaftError)
     case wrongCluster(theirs: String, ours: String)
     case wrongNode(asked: UInt64, this: UInt64)
-    /// The caller says it is a node that is none of the cluster's, or none at all where only nodes
-    /// have anything to say.
+    /// The caller's node id is not in the cluster, or is missing in a call that only nodes may
+    /// make.
     case unknownNode(UInt64)
-    /// The caller bears the id of the node it calls.
+    /// The caller has the same id as the node that it calls.
     case duplicateNode(UInt64)
-    /// The caller is an earlier life of a node that has been heard of since.
+    /// The caller is an earlier incarnation of a node whose later incarnation has connected.
     case oldIncarnation(node: UInt64, theirs: UInt64, latest: UInt64)
     case unknownPartition(String)
-    /// The partition is replicated by another group now: it was deleted and made again.
+    /// The partition was deleted and created again, so another group replicates it.
     case staleGroup(asked: UInt64, current: UInt64)
     case malformed(String)
     case tooLarge(String)
     case tooManyCalls(limit: UInt64)
-    /// The replica passed over what it was asked, as Raft often demands; or was too slow.
+    /// The replica ignored the request, as Raft often requires, or was too slow.
     case noResponse(String)
     case notSupported(String)
-    /// The time given for the call is over; on the server it may go on.
+    /// The call's deadline has passed; the server may still be executing it.
     case deadlineExceeded
     case cancelled
-    /// Nobody there, or the connection broke; what was asked may or may not have been done.
+    /// The peer is unreachable or the connection broke; the request may or may not have been
+    /// executed.
     case unreachable(String)
-    /// A status that says nothing we know; never success.
+    /// A status without a known meaning; never success.
     case status(code: Int32, text: String)
 }
 
 extension RaftCallError {
-    /// Why bytes from a caller were refused.
+    /// Creates the error for a request that could not be decoded.
     init(_ error: ProtobufError) {
         if case .tooManyElements(let limit) = error {
             self = .tooLarge("more than \(limit) elements in one message")

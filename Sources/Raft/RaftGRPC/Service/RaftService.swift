@@ -5,13 +5,13 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// Who a node is, to those it calls and those that call it.
+/// The identity that a node presents in calls, as caller and as server.
 package struct ServiceIdentity: Sendable, Equatable {
     package let cluster: String
     package let node: ReplicaID
-    /// When this process started, in nanoseconds of the wall clock; 0 if it does not say.
+    /// The start time of this process, in wall-clock nanoseconds; 0 if it sends none.
     package let incarnation: UInt64
-    /// The id of its data directory; empty if it does not say.
+    /// The id of the node's data directory; empty if it sends none.
     package var directory = ""
 
     package init(cluster: String, node: ReplicaID, incarnation: UInt64 = 0) {
@@ -20,7 +20,7 @@ package struct ServiceIdentity: Sendable, Equatable {
         self.incarnation = incarnation
     }
 
-    /// What calls of a node start with.
+    /// Returns the header with which this node's calls to `peer` start.
     package func header(to peer: ReplicaID) -> CallHeader {
         var header = CallHeader(
             clusterID: cluster,
@@ -33,9 +33,10 @@ package struct ServiceIdentity: Sendable, Equatable {
     }
 }
 
-/// The calls of `proto/raft_rpc.proto`, on their way from gRPC to the node and back.
+/// Dispatches the calls of `proto/raft_rpc.proto` from gRPC to the node, and returns their
+/// responses.
 ///
-/// gRPC's thread decodes a call and hands it to an event loop, where it is a task of its own.
+/// gRPC's thread decodes a call and passes it to an event loop, where it runs as its own task.
 package final class RaftService: Sendable {
     enum Method: String, CaseIterable {
         case appendEntries = "/chronik.raft.RaftService/AppendEntries"
@@ -48,7 +49,7 @@ package final class RaftService: Sendable {
         case exchangeMembers = "/chronik.raft.RaftService/ExchangeMembers"
     }
 
-    /// Throws unless a node's certificate, PEM, is what was shown.
+    /// Throws unless the presented certificate, in PEM, belongs to the node.
     package typealias Vouch = @Sendable (ByteSlice?, ReplicaID) throws -> Void
 
     let identity: ServiceIdentity
@@ -72,20 +73,20 @@ package final class RaftService: Sendable {
     let oversized: Counter
     private let refused: Counter
 
-    /// Makes the service of a node.
+    /// Creates the service of a node.
     ///
     /// - Parameters:
     ///   - identity: The node's identity.
-    ///   - handler: Carries out the calls.
+    ///   - handler: Executes the calls.
     ///   - responses: The replicas send through it, so that calls receive their responses.
     ///   - delegate: Receives the frames that arrive.
-    ///   - authenticator: Asked about every call before any of its messages is read.
-    ///   - vouch: Asked whether a caller may call itself the node that it does.
+    ///   - authenticator: Checks every call before any of its messages is read.
+    ///   - vouch: Checks that a caller's certificate matches the node id that it claims.
     ///   - members: Serves `ExchangeMembers`, and knows the removed nodes.
     ///   - verifier: Checks the data directory of a caller that names one.
     ///   - onArrival: Called with a node that has opened a stream.
-    ///   - metrics: Where refused calls are counted.
-    ///   - loops: Where calls are worked on.
+    ///   - metrics: The registry in which refused calls are counted.
+    ///   - loops: The loops on which calls run.
     package init(
         identity: ServiceIdentity,
         handler: any RaftServiceHandler,
@@ -124,7 +125,7 @@ package final class RaftService: Sendable {
         self.loops = loops
     }
 
-    /// Frames of one peer stay on one loop, and so in order.
+    /// Returns the loop for a peer's frames, which is always the same so that they stay in order.
     func loop(of peer: UInt64) -> EventLoop { loops[Int(peer % UInt64(loops.count))] }
 
     // MARK: On gRPC's thread
@@ -167,17 +168,18 @@ package final class RaftService: Sendable {
         return MemberExchange(payload: response)
     }
 
-    /// How long an answer may take.
+    /// Returns the timeout for a replica's response.
     func timeout(for call: ServerCall) -> Int64 {
         max(0, min(responseTimeout, call.nanosecondsLeft))
     }
 
-    /// How long a whole snapshot may take to become the state.
+    /// Returns the timeout for installing a whole snapshot.
     func snapshotTimeout(for call: ServerCall) -> Int64 {
         max(0, min(installTimeout, call.nanosecondsLeft))
     }
 
-    /// Nanoseconds until the first message is whole: before it nobody knows who calls.
+    /// The timeout in nanoseconds for a call's first message, before which the caller is
+    /// unidentified.
     private static let idleTimeout = Int64.seconds(60)
 
     private func expectMessage(of call: ServerCall) {
@@ -215,7 +217,8 @@ package final class RaftService: Sendable {
             switch message {
             case .failure(let error): call.finish(.failure(error))
             case .success(nil):
-                // Not counted: whoever hangs up before asking looks the same.
+                // Not counted as malformed, because a caller that disconnects before its request
+                // looks the same.
                 call.finish(.failure(.malformed("a call without a request")))
             case .success(let request?):
                 let turn = nextLoop.add(1, ordering: .relaxed).newValue
@@ -227,7 +230,7 @@ package final class RaftService: Sendable {
         }
     }
 
-    /// A call being worked on: on which loop, and for how long at most.
+    /// A call in progress, with its loop and its timeout.
     struct Work: Sendable {
         let call: ServerCall
         let loop: EventLoop
@@ -240,7 +243,7 @@ package final class RaftService: Sendable {
         _ body: @escaping @Sendable (Work) async throws(RaftCallError) -> ByteRope
     ) {
         loop.execute { [self] in
-            // Nobody waits any more: do not begin.
+            // Do not start a call that the client has abandoned.
             guard !call.isOver else { return call.finish(.failure(.cancelled)) }
             let work = Work(call: call, loop: loop, timeout: timeout(for: call))
             Task.immediate(executorPreference: loop) {
@@ -255,9 +258,9 @@ package final class RaftService: Sendable {
         }
     }
 
-    // MARK: Who calls
+    // MARK: Checking the caller
 
-    /// Refuses calls meant for others, and of nodes that are none of ours.
+    /// Refuses calls that are addressed to another node or cluster, or come from an unknown node.
     func check(
         _ header: CallHeader,
         of call: ServerCall,
@@ -313,10 +316,11 @@ package final class RaftService: Sendable {
     }
 }
 
-/// Which life each node is in, as far as its open streams tell.
+/// The current incarnation of each node, according to its open streams.
 ///
-/// Two processes under one node id are told apart by when they started. The later one counts, for
-/// as long as it has a stream here: a clock set back must not lock a node out for good.
+/// Two processes with one node id are distinguished by their start times. The later one wins only
+/// while it has a stream open, so that a clock that was set back cannot lock a node out
+/// permanently.
 final class NodeIncarnations: Sendable {
     private struct Incarnation {
         var incarnation: UInt64

@@ -2,7 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 
-// What each call does.
+// The implementation of each call.
 extension RaftService {
     func appendEntries(
         _ request: AppendEntriesRequest,
@@ -12,7 +12,7 @@ extension RaftService {
         var response = AppendEntriesResponse()
         response.groups = Array(repeating: GroupAppendResponse(), count: request.groups.count)
         let from = ReplicaID(request.header.from)
-        // All are asked before any is waited for: their logs are written together.
+        // Deliver to all groups before waiting for any, so that their logs are written together.
         await withTaskGroup(of: (Int, GroupAppendResponse).self) { group in
             for (place, append) in request.groups.enumerated() {
                 group.addTask(executorPreference: work.loop) { [self] in
@@ -72,7 +72,7 @@ extension RaftService {
         let group = try await handler.group(at: request.route)
         var response = RequestVoteResponse()
         let term = try await handler.term(of: group)
-        // To a candidate of an earlier term a replica says nothing: here is its term, then.
+        // A replica may ignore a candidate of an earlier term, so respond with the replica's term.
         guard request.term >= term.rawValue else {
             response.term = term.rawValue
             return response

@@ -4,9 +4,10 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// The server's end of a snapshot sent by a call.
+/// The server's end of a snapshot that is sent in a call.
 ///
-/// The offer and each piece are answered by the follower before the next is read: nothing piles up.
+/// The follower responds to the offer and to each chunk before the next is read, so nothing queues
+/// up.
 final class SnapshotStream: Sendable {
     private struct Offer: Sendable {
         let group: UInt64
@@ -29,7 +30,7 @@ final class SnapshotStream: Sendable {
     }
 
     private enum Step {
-        /// The follower goes on where the pieces do.
+        /// The follower expects the next chunk of the stream.
         case goesOn
         case ends(InstallSnapshotResponse)
     }
@@ -67,7 +68,7 @@ final class SnapshotStream: Sendable {
         }
     }
 
-    /// The sender stops before the snapshot is complete.
+    /// Ends the call when the sender stops before the snapshot is complete.
     private func end() {
         guard let reply = lastResponse.withLock({ $0 }) else {
             return call.finish(.failure(.malformed("nothing was offered")))
@@ -102,7 +103,7 @@ final class SnapshotStream: Sendable {
         }
     }
 
-    /// Who offers what, checked once for the whole call.
+    /// Validates the sender and its offer, once for the whole call.
     private func makeOffer(
         _ request: InstallSnapshotRequest
     ) async throws(RaftCallError) -> Offer {
@@ -171,7 +172,8 @@ final class SnapshotStream: Sendable {
             within: isLast ? service.snapshotTimeout(for: call) : service.timeout(for: call),
             on: loop,
             isCompletedBy: { response in
-                // That the last piece is there says less than that the whole is installed.
+                // After the last chunk, wait for the installation, not just for the chunk's
+                // response.
                 if isLast, case .snapshot(let taken) = response, taken.received == end,
                     !taken.isRefused
                 {
@@ -186,7 +188,7 @@ final class SnapshotStream: Sendable {
         return step(after: response, next: end)
     }
 
-    /// What follows from an answer, if the next piece is the one at `next`.
+    /// Decides how to continue after a response, given that the next chunk starts at `next`.
     private func step(after reply: ReplicaResponse, next: UInt64?) -> Step {
         var response = InstallSnapshotResponse()
         switch reply {

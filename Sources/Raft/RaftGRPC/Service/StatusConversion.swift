@@ -1,11 +1,11 @@
 import Raft
 import RaftRuntime
 
-// Errors as statuses and back. Both directions are one switch without a default over the errors,
-// so that the compiler asks about a new case.
+// Converts errors to statuses and back. Each direction is one switch without a default over the
+// errors, so that the compiler flags a new case.
 
 extension RaftCallError {
-    /// What goes over the wire.
+    /// The status that is sent for this error.
     var status: CallStatus {
         switch self {
         case .raft(let error): return error.status
@@ -81,7 +81,7 @@ extension RaftCallError {
             : "node \(node) does not belong to the cluster"
     }
 
-    /// What came over the wire: never success, whatever it says.
+    /// Creates the error for a received status, even if its code claims success.
     init(_ code: Int32, _ text: String, _ detail: ErrorDetail?) {
         if let detail, let known = Self(detail) {
             self = known
@@ -139,7 +139,7 @@ extension CallStatus {
         self.init(code: code, text: text, detail: detail)
     }
 
-    /// An error that is its text.
+    /// Creates a status whose detail is only its text.
     init(_ code: StatusCode, _ kind: ErrorDetail.Code, _ text: String) {
         var detail = ErrorDetail(kind)
         detail.actualText = text
