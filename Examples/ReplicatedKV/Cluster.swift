@@ -2,7 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 
-/// The nodes that are up, and what is asked of them.
+/// The running nodes, and the client requests to them.
 final class Cluster {
     private let folder: String
     private let threads = RaftThreads(eventLoops: 2)
@@ -13,7 +13,7 @@ final class Cluster {
 
     var ids: [ReplicaID] { nodes.keys.sorted() }
 
-    // MARK: Life
+    // MARK: Starting and stopping
 
     func start() async throws { for id in members { try await start(id, isFirst: true) } }
 
@@ -28,7 +28,7 @@ final class Cluster {
         try introduce()
     }
 
-    /// To the other nodes a host that closes is one that died.
+    /// Closes a node's host, which looks like a crash to the other nodes.
     func kill(_ id: ReplicaID) async throws {
         guard let node = nodes.removeValue(forKey: id) else { return }
         try await node.host.close()
@@ -43,7 +43,7 @@ final class Cluster {
 
     // MARK: Requests
 
-    /// The leader, as soon as the nodes that are up agree on one of them.
+    /// Returns the leader, once all running nodes agree on one of them.
     func leader() async throws -> ReplicaID {
         while true {
             var named: Set<ReplicaID> = []
@@ -53,7 +53,7 @@ final class Cluster {
         }
     }
 
-    /// Sets a key by way of any node, which sends the client on to the leader.
+    /// Sets a key through any node, following its redirect to the leader.
     func set(_ key: String, to value: String, by way: ReplicaID) async throws {
         let deadline = ContinuousClock.now + .seconds(10)
         var target = way
@@ -63,7 +63,7 @@ final class Cluster {
                 _ = try await node.store.propose(ByteSlice("set \(key) \(value)"))
                 return
             } catch {
-                // To repeat it does no harm here: a key that is set twice is set.
+                // A retry is safe here, because setting a key is idempotent.
                 guard ContinuousClock.now < deadline else { throw error }
                 if case .notLeader(let leader?) = error, nodes[leader] != nil {
                     target = leader
@@ -74,7 +74,7 @@ final class Cluster {
         }
     }
 
-    /// Reads a key on a node; while a leader is elected there is nobody to confirm the read.
+    /// Reads a key on a node, retrying while there is no leader to confirm the read.
     func get(_ key: String, from id: ReplicaID) async throws -> String? {
         guard let node = nodes[id] else { throw Violation("node \(id) is down") }
         let deadline = ContinuousClock.now + .seconds(10)
@@ -89,7 +89,7 @@ final class Cluster {
     }
 }
 
-/// Something that must never happen has happened.
+/// A violation of the guarantees that this example demonstrates.
 struct Violation: Error, CustomStringConvertible {
     let description: String
 

@@ -4,14 +4,14 @@ import RaftRuntime
 
 /// A map from keys to values, the same on every replica that has applied the same entries.
 ///
-/// A command is a line of text: `set KEY VALUE` or `delete KEY`. The answer to it is the value the
-/// key had before.
+/// A command is a line of text: `set KEY VALUE` or `delete KEY`. Its result is the key's
+/// previous value.
 final class KeyValueStore: StateMachine {
     private(set) var lastApplied = LogIndex.zero
     private(set) var values: [String: String] = [:]
 
     func apply(_ entry: RaftEntry) -> ByteSlice {
-        // Entries without a command are Raft's own: they only move the log on.
+        // No-ops and configuration entries only advance `lastApplied`.
         lastApplied = entry.index
         guard entry.kind == .normal, !entry.payload.isEmpty else { return ByteSlice() }
         let words = String(decoding: entry.payload.bytes, as: UTF8.self)

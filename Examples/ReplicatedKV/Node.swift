@@ -19,8 +19,8 @@ final class Node: Sendable {
 
     /// Opens the node's directory.
     ///
-    /// Only the very first start makes the group: a node that lost its disk has forgotten what it
-    /// promised, and must not begin again.
+    /// Only the very first start creates the group. A node that lost its disk has lost its votes
+    /// and acknowledged entries, and must not create the group again.
     static func start(
         _ id: ReplicaID,
         in folder: String,

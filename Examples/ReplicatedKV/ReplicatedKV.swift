@@ -2,14 +2,15 @@ import Glibc
 import Raft
 import RaftRuntime
 
-/// Three nodes in one process, a leader that dies, and nothing that is lost.
+/// Runs three nodes in one process, kills the leader, and checks that no write is lost.
 ///
-/// Takes the folder to keep the logs in, which must be empty; without one it makes its own and
-/// removes nothing. Exits with 1 if an acknowledged write is missing anywhere.
+/// The optional argument is an empty folder for the logs. Without it, the program creates a
+/// temporary folder, which it does not remove. Exits with 1 if an acknowledged write is missing
+/// on any node.
 @main
 struct ReplicatedKV {
     static func main() async {
-        // That a dead node cannot be reached is part of the story.
+        // Hide the warnings about the killed node, which are expected.
         RaftDiagnostics.setLevel(.error)
         do {
             try await run(in: CommandLine.arguments.dropFirst().first ?? temporaryFolder())

@@ -18,7 +18,7 @@ final class Replica {
         )
     }
 
-    /// Does all that the node wants done, and returns what is to be sent.
+    /// Processes every Ready of the node, and returns the messages to send.
     func work() -> [Message] {
         var outgoing: [Message] = []
         while node.hasReady {
