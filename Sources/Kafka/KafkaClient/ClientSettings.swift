@@ -50,7 +50,7 @@ package enum SaslLogin: Sendable {
     package var mechanism: SaslMechanism {
         switch self {
         case .plain: .plain
-        case .scram(let hash, _, _, _): hash == .sha256 ? .scramSHA256 : .scramSHA512
+        case .scram(let hash, _, _, _): hash.sasl
         case .oauthBearer: .oauthBearer
         }
     }

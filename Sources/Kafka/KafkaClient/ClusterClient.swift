@@ -182,13 +182,7 @@ package final class ClusterClient: @unchecked Sendable {
         _ topics: [String]?,
         creating: Bool = false
     ) async throws(ClientError) -> MetadataResponse {
-        var request = MetadataRequest()
-        request.topics = topics?.map {
-            var topic = MetadataRequest.MetadataRequestTopic()
-            topic.name = $0
-            return topic
-        }
-        request.allowAutoTopicCreation = creating
+        let request = MetadataRequest(topics: topics, creating: creating)
         let timeout = topics == nil || creating ? nil : Self.lookupTimeout
         let response = try await sendOnce(request, versions: 4...Int16.max, timeout: timeout)
         try ClientError.check(response.errorCode, "Metadata")

@@ -8,16 +8,26 @@ extension KafkaRequest {
         correlationID: Int32,
         clientID: String
     ) throws(EncodingError) -> ByteRope {
+        var writer = ByteWriter(capacity: 1024)
+        writer.write(Int32(0))
+        try write(to: &writer, version: version, correlationID: correlationID, clientID: clientID)
+        return writer.finishLengthPrefixed()
+    }
+
+    /// Writes the request header and the request, without the frame's length.
+    package func write(
+        to writer: inout ByteWriter,
+        version: Int16,
+        correlationID: Int32,
+        clientID: String
+    ) throws(EncodingError) {
         var header = RequestHeader()
         header.requestApiKey = Self.apiKey.rawValue
         header.requestApiVersion = version
         header.correlationId = correlationID
         header.clientId = clientID
-        var writer = ByteWriter(capacity: 1024)
-        writer.write(Int32(0))
         try header.encode(into: &writer, version: Self.apiKey.requestHeaderVersion(for: version))
         try encode(into: &writer, version: version)
-        return writer.finishLengthPrefixed()
     }
 
     /// Decodes a frame, without its length, as the response to the request with that id.

@@ -48,8 +48,7 @@ struct SaslClient {
     }
 
     private func choose(_ mechanism: SaslMechanism) async throws(ClientError) {
-        var request = SaslHandshakeRequest()
-        request.mechanism = mechanism.rawValue
+        let request = SaslHandshakeRequest(mechanism)
         let response = try await connection.call(request, versions: 1...1, timeout: timeout)
         switch ErrorCode(rawValue: response.errorCode) {
         case .some(.none): return
@@ -80,9 +79,7 @@ struct SaslClient {
     private func send(
         _ message: [UInt8]
     ) async throws(ClientError) -> (message: [UInt8], lifetime: Int64) {
-        var request = SaslAuthenticateRequest()
-        request.authBytes = ByteSlice(message)
-        let response = try await connection.call(request, timeout: timeout)
+        let response = try await connection.call(SaslAuthenticateRequest(message), timeout: timeout)
         guard response.errorCode == 0 else {
             let text = response.errorMessage ?? ""
             throw failure(text.isEmpty ? ClientError.name(of: response.errorCode) : text)

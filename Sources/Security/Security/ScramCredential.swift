@@ -5,6 +5,8 @@ package enum ScramMechanism: Int8, CaseIterable, Sendable {
 
     /// The length of its digests and keys.
     package var keyBytes: Int { self == .sha256 ? 32 : 64 }
+
+    package var sasl: SaslMechanism { self == .sha256 ? .scramSHA256 : .scramSHA512 }
 }
 
 /// What is stored in place of a password (RFC 5802); it allows guessing offline, so it is a secret.

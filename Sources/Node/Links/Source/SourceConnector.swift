@@ -99,8 +99,7 @@ private struct SourceIdentity: ConnectionCheck {
     let clusterID: String
 
     func admit(_ connection: BrokerConnection, timeout: Int64) async throws(ClientError) {
-        var request = MetadataRequest()
-        (request.topics, request.allowAutoTopicCreation) = ([], false)
+        let request = MetadataRequest(topics: [])
         let found = try await connection.call(request, versions: 4...Int16.max, timeout: timeout)
         guard found.clusterId != clusterID else { return }
         throw .otherCluster(

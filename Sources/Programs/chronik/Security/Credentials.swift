@@ -10,15 +10,11 @@ struct Credentials {
     let client: BatchClient
 
     static func cell(_ mechanisms: [ScramMechanism]) -> Cell {
-        .list(mechanisms.map { .text(name(of: $0)) })
+        .list(mechanisms.map { .text($0.sasl.rawValue) })
     }
 
     static func unknown(_ user: String) -> CommandError {
         CommandError("there is no user \(user.wireText)", remedy: "see `chronik user list`")
-    }
-
-    private static func name(of mechanism: ScramMechanism) -> String {
-        (mechanism == .sha256 ? SaslMechanism.scramSHA256 : .scramSHA512).rawValue
     }
 
     /// Every user with the mechanisms that it has a password for.
@@ -87,7 +83,7 @@ struct Credentials {
             request($0)
         } entries: { response, _ in
             response.results.map {
-                .init($0.user, (), $0, "\(Self.name(of: mechanism)) of user \($0.user)")
+                .init($0.user, (), $0, "\(mechanism.sasl.rawValue) of user \($0.user)")
             }
         }
         return client.failures.values(of: users, in: results).map(\.key)

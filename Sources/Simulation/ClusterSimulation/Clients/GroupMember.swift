@@ -1,4 +1,5 @@
 import Bytes
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -58,12 +59,8 @@ final class GroupMember: @unchecked Sendable {
 
     private func findCoordinator() async -> Int32? {
         if let coordinator { return coordinator }
-        var request = FindCoordinatorRequest()
-        request.key = group
-        guard let response = await client.ask(client.anyNode, request, version: 2),
-            response.errorCode == 0, response.nodeId >= 0
-        else { return nil }
-        coordinator = response.nodeId
+        guard let found = await client.coordinator(of: group) else { return nil }
+        coordinator = found
         return coordinator
     }
 

@@ -1,10 +1,11 @@
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
 
-/// What every simulated client has: connections to the nodes, and what they said of the cluster.
+/// The common part of all simulated clients: connections to the nodes, and cached metadata.
 final class KafkaClient: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     static let timeout = Int64.seconds(10)
@@ -14,9 +15,9 @@ final class KafkaClient: @unchecked Sendable {
     var generator: ClusterGenerator
     private let addresses: [(id: Int32, address: SocketAddress)]
     private var connections: [Int32: WireConnection] = [:]
-    /// The leaders of partitions, as somebody said last.
+    /// The leader of each partition, from the metadata response with the highest leader epoch.
     private(set) var leaders: [TopicPartition: Int32] = [:]
-    /// Epochs of what was said: an older word does not replace a newer one.
+    /// The highest leader epoch seen per partition.
     private var epochs: [TopicPartition: Int32] = [:]
     let world: ClusterWorld
 
@@ -32,13 +33,15 @@ final class KafkaClient: @unchecked Sendable {
         await loop.sleep(nanoseconds: Int64(generator.below(max(1, Int(nanoseconds)))))
     }
 
-    /// How long all is calm yet; `nil` in trouble.
+    /// The time until the next period of faults; `nil` during one.
     private var calm: Int64? { world.course.calm(at: loop.clock.monotonicNanoseconds) }
 
     var isCalm: Bool { calm != nil }
 
-    /// Pauses as long when there is trouble; longer while all is calm, the longer the calm yet lasts,
-    /// but not into the trouble.
+    /// Pauses for up to `nanoseconds` during faults.
+    ///
+    /// Between faults the pause grows with the time left, and ends within `nanoseconds` after the
+    /// next faults begin.
     func rest(upTo nanoseconds: Int64, calm pace: Int64? = nil, atMost most: Int64 = .max) async {
         guard let calm else { return await pause(upTo: nanoseconds) }
         let longest = min(most, max(nanoseconds, pace ?? world.calmPace, calm / 8))
@@ -49,20 +52,20 @@ final class KafkaClient: @unchecked Sendable {
 
     var anyNode: Int32 { addresses[generator.below(world.nodes.count)].id }
 
-    /// Who leads the metadata, as far as is known, or any other: what admin clients ask.
+    /// The target of an admin request: the last known controller or a random node, with equal chance.
     var controller: Int32 {
         if let known = world.controller, generator.chance(1, in: 2) { return known }
         return anyNode
     }
 
-    // MARK: Asking
+    // MARK: Requests
 
-    /// A connection to a node, a new one if need be.
+    /// The open connection to a node, or a new one.
     func connection(to node: Int32) async -> WireConnection? {
         if let known = connections[node], !known.isClosed { return known }
         guard let address = addresses.first(where: { $0.id == node })?.address else { return nil }
         let fresh = await connect(to: address)
-        // Another task of this client may have been as fast.
+        // Another task of this client may have connected in the meantime.
         if let known = connections[node], !known.isClosed {
             fresh?.close()
             return known
@@ -83,7 +86,7 @@ final class KafkaClient: @unchecked Sendable {
         )
     }
 
-    /// The answer of a node; `nil` when there was none.
+    /// A node's response; `nil` after a timeout or a disconnection.
     func ask<Request: KafkaRequest>(
         _ node: Int32,
         _ request: Request,
@@ -94,7 +97,7 @@ final class KafkaClient: @unchecked Sendable {
         return await ask(connection, of: node, request, version: version, within: nanoseconds)
     }
 
-    /// The answer over one connection; `nil` when there was none.
+    /// The response on the given connection; `nil` after a timeout or a disconnection.
     func ask<Request: KafkaRequest>(
         _ connection: WireConnection,
         of node: Int32,
@@ -119,20 +122,12 @@ final class KafkaClient: @unchecked Sendable {
         connections = [:]
     }
 
-    // MARK: Knowing the cluster
+    // MARK: Metadata
 
-    /// Asks some node about topics; all there are when none are named.
+    /// Reads the metadata of the topics, or of all topics for `nil`; by default from a random node.
     @discardableResult
     func refresh(_ topics: [String]? = nil, at node: Int32? = nil) async -> MetadataResponse? {
-        var request = MetadataRequest()
-        request.topics = topics.map { names in
-            names.map { name in
-                var topic = MetadataRequest.MetadataRequestTopic()
-                topic.name = name
-                return topic
-            }
-        }
-        request.allowAutoTopicCreation = false
+        let request = MetadataRequest(topics: topics)
         guard let response = await ask(node ?? anyNode, request, version: 9) else { return nil }
         if response.controllerId > 0 { world.controller = response.controllerId }
         for topic in response.topics {
@@ -150,13 +145,26 @@ final class KafkaClient: @unchecked Sendable {
         return response
     }
 
-    /// The leader of a partition as far as is known; asks when it is not.
+    /// The cached leader of a partition; refreshes the metadata if there is none.
     func leader(of place: TopicPartition) async -> Int32? {
         if let leader = leaders[place] { return leader }
         await refresh([place.topic])
         return leaders[place]
     }
 
-    /// The node that was thought to lead does not, or does not answer.
+    /// Asks a node, by default a random one, for the coordinator of a group or transactional id.
+    func coordinator(
+        of key: String,
+        kind: CoordinatorKind = .group,
+        at node: Int32? = nil,
+        within nanoseconds: Int64 = timeout
+    ) async -> Int32? {
+        var request = FindCoordinatorRequest()
+        (request.key, request.keyType) = (key, kind.rawValue)
+        let response = await ask(node ?? anyNode, request, version: 2, within: nanoseconds)
+        return response?.errorCode == 0 ? response?.nodeId : nil
+    }
+
+    /// Call it when the cached leader has refused a request or has not responded.
     func forgetLeader(of place: TopicPartition) { leaders[place] = nil }
 }

@@ -40,17 +40,10 @@ final class OffsetCommitter: @unchecked Sendable {
 
     private func findCoordinator() async -> Int32? {
         if let coordinator { return coordinator }
-        var request = FindCoordinatorRequest()
-        request.key = group
-        guard
-            let response = await client.ask(
-                client.anyNode,
-                request,
-                version: 2,
-                within: .seconds(2)
-            ), response.errorCode == 0, response.nodeId >= 0
-        else { return nil }
-        coordinator = response.nodeId
+        guard let found = await client.coordinator(of: group, within: .seconds(2)) else {
+            return nil
+        }
+        coordinator = found
         return coordinator
     }
 

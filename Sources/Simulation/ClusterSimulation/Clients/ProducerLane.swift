@@ -219,7 +219,7 @@ final class ProducerLane: @unchecked Sendable {
     ) async -> ProduceOutcome {
         let request = request(for: batch)
         if producer.acks == .none {
-            try? connection.sendSilently(request, version: 9)
+            _ = try? connection.send(request, version: 9)
             await client.pause(upTo: .milliseconds(1))
             return .nothing
         }

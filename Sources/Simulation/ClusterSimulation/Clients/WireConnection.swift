@@ -1,12 +1,15 @@
 import Bytes
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// A client's connection to one node; requests may be pipelined, answers come in their order.
+/// A simulated client's connection to one node; responses arrive in the order of the requests.
+///
+/// Unlike `BrokerConnection` it lets several tasks call at once, and negotiates no versions.
 package final class WireConnection: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    /// The connection ended before the answer came.
+    /// The connection ended before the response arrived.
     struct Disconnected: Error {}
 
     private let socket: Socket
@@ -18,7 +21,7 @@ package final class WireConnection: @unchecked Sendable {
     private var nextCorrelationID: Int32 = 1
     private var waiting: [(id: Int32, response: UnsafeContinuation<ByteSlice?, Never>)] = []
     private var input: [UInt8] = []
-    /// Answers that fit no question; there must be none.
+    /// Reports a response that matches no request, which is a violation.
     let complain: (String) -> Void
 
     private init(
@@ -49,7 +52,7 @@ package final class WireConnection: @unchecked Sendable {
         return connection
     }
 
-    /// Asks and waits for the answer; closes the connection when there is none in time.
+    /// Sends the request and waits for its response; a timeout closes the connection.
     package func call<Request: KafkaRequest>(
         _ request: Request,
         version: Int16,
@@ -59,24 +62,16 @@ package final class WireConnection: @unchecked Sendable {
         defer { timer?.cancel() }
         let frame = await withUnsafeContinuation {
             (continuation: UnsafeContinuation<ByteSlice?, Never>) in
-            guard let id = try? send(request, version) else {
+            guard let id = try? send(request, version: version) else {
                 continuation.resume(returning: nil)
                 return
             }
             waiting.append((id, continuation))
         }
         guard let frame else { throw Disconnected() }
-        var reader = ByteReader(frame)
-        _ = try reader.readInt32()
-        if Request.apiKey.responseHeaderVersion(for: version) == 1 {
-            _ = try reader.readTaggedFields()
-        }
-        return try Request.Response(from: &reader, version: version)
-    }
-
-    /// Sends what nobody answers.
-    package func sendSilently<Request: KafkaRequest>(_ request: Request, version: Int16) throws {
-        _ = try send(request, version)
+        // `takeFrames` has matched the correlation id.
+        let id: Int32 = frame.loadBigEndian(at: 0)
+        return try Request.response(in: frame, version: version, correlationID: id)
     }
 
     package func close() {
@@ -88,21 +83,14 @@ package final class WireConnection: @unchecked Sendable {
         for waiter in all { waiter.response.resume(returning: nil) }
     }
 
-    private func send<Request: KafkaRequest>(_ request: Request, _ version: Int16) throws -> Int32 {
+    /// Queues the request and returns its correlation id; enough for a produce with `acks=0`.
+    package func send<Request: KafkaRequest>(_ request: Request, version: Int16) throws -> Int32 {
         guard !isClosed else { throw Disconnected() }
         let id = nextCorrelationID
         nextCorrelationID += 1
-        var header = RequestHeader()
-        header.requestApiKey = Request.apiKey.rawValue
-        header.requestApiVersion = version
-        header.correlationId = id
-        header.clientId = clientID
         var body = ByteWriter()
-        try header.encode(
-            into: &body,
-            version: Request.apiKey.requestHeaderVersion(for: version)
-        )
-        try request.encode(into: &body, version: version)
+        try request.write(to: &body, version: version, correlationID: id, clientID: clientID)
+        // Each piece of a rope is a network event, so the division into pieces is part of a trace.
         let bytes = body.finishContiguous()
         var frame = ByteWriter()
         frame.write(Int32(bytes.count))

@@ -165,10 +165,8 @@ final class GroupWorkloadMember: @unchecked Sendable {
 
     private func findCoordinator() async -> Int32? {
         if let coordinator { return coordinator }
-        var request = FindCoordinatorRequest()
-        request.key = group.name
-        let response = await client.ask(client.anyNode, request, version: 2, within: .seconds(2))
-        if let response, response.errorCode == 0 { coordinator = response.nodeId }
+        let found = await client.coordinator(of: group.name, within: .seconds(2))
+        if let found { coordinator = found }
         return coordinator
     }
 

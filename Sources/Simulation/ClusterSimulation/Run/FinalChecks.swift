@@ -1,6 +1,7 @@
 import Broker
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -251,13 +252,10 @@ final class FinalChecks: @unchecked Sendable {
 
     private func readCommitted(_ group: String, _ places: [TopicPartition]) async {
         while true {
-            var request = FindCoordinatorRequest()
-            request.key = group
-            let response = await client.ask(nodes[0], request, version: 2)
-            if let response, response.errorCode == 0,
+            if let node = await client.coordinator(of: group, at: nodes[0]),
                 await CommittedOffsets.ask(
                     client,
-                    response.nodeId,
+                    node,
                     group: group,
                     places,
                     process: client.name

@@ -1,5 +1,6 @@
 import Authentication
 import Bytes
+import KafkaClient
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -15,7 +16,7 @@ final class SaslClient {
     private struct Session {
         let connection: WireConnection
         let renewAt: Int64
-        /// By then it has ended on the node's clock too, however that drifts.
+        /// The time by which the session has ended on the node's clock too, despite clock drift.
         let endedBy: Int64
     }
 
@@ -98,22 +99,21 @@ final class SaslClient {
         func call<Request: KafkaRequest>(_ request: Request) async -> Request.Response? {
             await base.ask(connection, of: node.id, request, version: 1, within: 3 * Self.timeout)
         }
-        var handshake = SaslHandshakeRequest()
-        let name: SaslMechanism = mechanism == .sha256 ? .scramSHA256 : .scramSHA512
-        handshake.mechanism = name.rawValue
         // A renewal within a second of the last one is refused.
-        guard await call(handshake)?.errorCode == 0 else { return .noResponse }
+        guard await call(SaslHandshakeRequest(mechanism.sasl))?.errorCode == 0 else {
+            return .noResponse
+        }
         let nonce = Array("\(base.generator.next())".utf8)
         let scram = ScramClient(mechanism, user: user, password: password, nonce: nonce)
-        var request = SaslAuthenticateRequest()
-        request.authBytes = ByteSlice(scram.firstMessage)
-        guard let challenge = await call(request) else { return .noResponse }
+        let first = SaslAuthenticateRequest(scram.firstMessage)
+        guard let challenge = await call(first) else { return .noResponse }
         guard let proof = try? scram.proof(for: challenge.authBytes.array) else {
             world.report(.wrongResponse, "node \(node.id) sends \(user) no SCRAM challenge")
             return .noResponse
         }
-        request.authBytes = ByteSlice(proof.message)
-        guard let last = await call(request) else { return .noResponse }
+        guard let last = await call(SaslAuthenticateRequest(proof.message)) else {
+            return .noResponse
+        }
         if last.errorCode == ErrorCode.saslAuthenticationFailed.rawValue { return .refused }
         guard last.errorCode == 0, proof.accepts(serverFinal: last.authBytes.array),
             last.sessionLifetimeMs == sessionMilliseconds

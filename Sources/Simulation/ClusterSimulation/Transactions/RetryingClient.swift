@@ -28,7 +28,7 @@ final class RetryingClient: @unchecked Sendable {
     private let requestTimeout: Int64
     private var coordinators: [Destination: Int32] = [:]
     private(set) var isClosed = false
-    /// How many requests may still take effect, for all that the client knows.
+    /// The number of requests whose outcome the client does not know.
     private(set) var lostResponses = 0
 
     init(_ name: String, requestTimeout: Int64, in world: ClusterWorld) {
@@ -73,16 +73,15 @@ final class RetryingClient: @unchecked Sendable {
 
     private func find(_ destination: Destination) async -> Int32? {
         if let known = coordinators[destination] { return known }
-        var request = FindCoordinatorRequest()
+        let (key, kind): (String, CoordinatorKind)
         switch destination {
         case .leader(let place): return await client.leader(of: place)
-        case .groupCoordinator(let group): (request.key, request.keyType) = (group, 0)
-        case .transactionCoordinator(let id): (request.key, request.keyType) = (id, 1)
+        case .groupCoordinator(let group): (key, kind) = (group, .group)
+        case .transactionCoordinator(let id): (key, kind) = (id, .transaction)
         }
-        let response = await client.ask(client.anyNode, request, version: 2, within: requestTimeout)
-        guard let response, response.errorCode == 0 else { return nil }
-        coordinators[destination] = response.nodeId
-        return response.nodeId
+        let node = await client.coordinator(of: key, kind: kind, within: requestTimeout)
+        if let node { coordinators[destination] = node }
+        return node
     }
 
     private func forget(_ destination: Destination) {

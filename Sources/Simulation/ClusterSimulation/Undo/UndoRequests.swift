@@ -155,12 +155,10 @@ final class UndoRequests: @unchecked Sendable {
         _ request: Request,
         _ version: Int16
     ) async -> Request.Response? {
-        var lookup = FindCoordinatorRequest()
-        lookup.key = group
-        guard let found = await ask(client.anyNode, lookup, 2), found.errorCode == 0 else {
+        guard let node = await client.coordinator(of: group, within: .seconds(3)) else {
             return nil
         }
-        return await ask(found.nodeId, request, version)
+        return await ask(node, request, version)
     }
 
     /// Commits as a tool does, without being a member.

@@ -185,7 +185,7 @@ final class SimulatedProducer: CustomStringConvertible, @unchecked Sendable {
         let request = request(for: batches)
         let none: [ErrorCode?] = batches.map { _ in nil }
         if acks == 0 {
-            try? client.sendSilently(request, version: 9)
+            _ = try? client.send(request, version: 9)
             await pause(upTo: 1_000)
             return none
         }
