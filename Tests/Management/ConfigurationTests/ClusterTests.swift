@@ -92,7 +92,7 @@ private let threeNodes = """
             "--data-dir",
             "/var/lib/chronik"
         )
-        #expect(given.nodeID == 1 && given.name == "chronik" && given.quorum == 2)
+        #expect(given.nodeID == 1 && given.name == "chronik")
         #expect(given.nodes.map(\.id) == [1, 2, 3])
         #expect(
             given.nodes.map { "\($0.raftAddress)" } == ["node1:5001", "node2:5001", "node3:5001"]

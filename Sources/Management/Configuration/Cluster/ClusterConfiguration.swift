@@ -31,7 +31,4 @@ package struct ClusterConfiguration: Sendable {
 
     /// The other nodes, by id.
     package var peers: [Node] { nodes.filter { $0.id != nodeID } }
-
-    /// Nodes that must agree.
-    package var quorum: Int { nodes.count / 2 + 1 }
 }

@@ -48,7 +48,6 @@ enum WrongNode {
         guard world.nodes.count > 2, node.isUp,
             world.nodes.allSatisfy({ $0.image.featureLevel >= .level4 })
         else { return nil }
-        world.hasWrongNode = true
         guard fault == .wrongClock else {
             let drawn = WrongSetting.allCases.filter { _ in generator.chance(1, in: 2) }
             node.wrongSettings = drawn.isEmpty ? WrongSetting.allCases : drawn

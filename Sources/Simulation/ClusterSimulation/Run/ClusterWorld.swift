@@ -131,8 +131,6 @@ final class ClusterWorld: @unchecked Sendable {
     private(set) var damagedNodes: Set<Int32> = []
     /// A node has had another disk than the one that it wrote to.
     var hasChangedDisks = false
-    /// A node has had wrong settings or a wrong clock.
-    var hasWrongNode = false
     /// The node whose own retention may have dropped records that the cluster keeps.
     var trimmedNode: Int32?
     /// The latest time at which a disk may be full; what is kept for an undo yields then.
