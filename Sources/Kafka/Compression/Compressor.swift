@@ -12,7 +12,7 @@ package struct Compressor: Sendable, Equatable {
         self.level = level
     }
 
-    /// The result may lie in a much larger block: copy it to keep it.
+    /// Compresses `input`; the result may be part of a much larger block, so copy it to keep it.
     package func compress(_ input: UnsafeRawBufferPointer) -> ByteSlice {
         switch codec {
         case .none: ByteSlice(copying: input)

@@ -50,7 +50,7 @@ package final class Decompressor {
         }
     }
 
-    /// One member only: librdkafka ignores what follows the first.
+    /// Accepts only one gzip member, because librdkafka ignores any after the first.
     private func gzip(_ input: Input, _ output: Output) throws(DecompressionError) -> Int {
         let stream = gzipStream ?? Self.makeGzipStream()
         gzipStream = stream
@@ -76,7 +76,7 @@ package final class Decompressor {
         return stream
     }
 
-    /// One frame of independent blocks: the Java client reads nothing else.
+    /// Accepts only one frame of independent blocks, because the Java client reads nothing else.
     private func lz4(_ input: Input, _ output: Output) throws(DecompressionError) -> Int {
         guard input.count > 4, input.starts(with: [0x04, 0x22, 0x4d, 0x18]) else {
             throw .corrupt("it is not an LZ4 frame")
@@ -107,7 +107,7 @@ package final class Decompressor {
         return written
     }
 
-    /// In one call, so that the output is the window and a frame cannot ask for memory.
+    /// Decompresses in one call, so that the output is the window and a frame cannot demand memory.
     private func zstd(_ input: Input, _ output: Output) throws(DecompressionError) -> Int {
         try Self.checkZstdFrames(input)
         if zstdContext == nil { zstdContext = ZSTD_createDCtx() }
@@ -124,7 +124,7 @@ package final class Decompressor {
         throw .corrupt(String(cString: ZSTD_getErrorName(result)))
     }
 
-    /// The library also reads the formats from before zstd 0.8, which clients do not.
+    /// Rejects the formats from before zstd 0.8, which the library reads but clients do not.
     private static func checkZstdFrames(_ input: Input) throws(DecompressionError) {
         var rest = input
         while !rest.isEmpty {

@@ -51,7 +51,7 @@ enum Snappy {
         return count
     }
 
-    /// Framed, which every client reads.
+    /// Compresses in the framed form, which every client reads.
     static func compress(_ input: UnsafeRawBufferPointer) -> ByteSlice {
         var writer = ByteWriter(capacity: input.count / 2 + 64)
         for byte in magic { writer.write(byte) }

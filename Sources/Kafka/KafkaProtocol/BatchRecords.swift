@@ -1,11 +1,11 @@
 import Bytes
 import Compression
 
-/// The records of a stored batch, checked as a whole, for compaction to read and to thin.
+/// The records of a stored batch, checked as a whole, for compaction to read and filter.
 ///
 /// Valid until its decoder is used again. Nothing is allocated per record.
 package struct BatchRecords {
-    /// What compaction decides by; `key` is valid during the call that is given it.
+    /// The fields that compaction decides by; `key` is valid only during the call that receives it.
     package struct Entry {
         package let offset: Offset
         package let key: UnsafeRawBufferPointer?
@@ -18,7 +18,7 @@ package struct BatchRecords {
     /// Bytes of the records, uncompressed.
     package var byteCount: Int { bytes.count }
 
-    /// - Throws: Unless every record is well formed, and the offsets rise within the batch's own.
+    /// - Throws: If a record is malformed, or the offsets do not ascend within the batch's range.
     ///   Release 0.1.0 stored records unchecked.
     package init(_ batch: RecordBatch, decoder: RecordDecoder) throws(InvalidBatch) {
         let bytes = try decoder.recordBytes(of: batch)
@@ -48,7 +48,7 @@ package struct BatchRecords {
         }
     }
 
-    /// The first record that `predicate` holds for; later ones are not looked at.
+    /// The offset of the first record that satisfies `predicate`; later records are not examined.
     package func firstOffset(where predicate: (Entry) -> Bool) -> Offset? {
         var found: Offset?
         walk { entry, _, _ in
@@ -58,7 +58,7 @@ package struct BatchRecords {
         return found
     }
 
-    /// The batch without the records that `isRemoved` holds for, which is asked once per record.
+    /// The batch without the records that satisfy `isRemoved`, which is called once per record.
     ///
     /// Offsets, producer fields, codec and every kept record's bytes stay as they are. If nothing
     /// is removed, the result is the batch itself; if everything is, its header alone.
@@ -103,7 +103,8 @@ package struct BatchRecords {
         return result
     }
 
-    /// Calls `body` with each record, its timestamp delta and its bytes' place, while it is true.
+    /// Calls `body` with each record, its timestamp delta and its byte range, while it returns
+    /// true.
     @inline(__always)
     private func walk(_ body: (Entry, Int64, Range<Int>) -> Bool) {
         let base = batch.baseOffset.rawValue

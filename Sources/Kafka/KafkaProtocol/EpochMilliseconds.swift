@@ -1,8 +1,8 @@
 /// Checks a number that an operator gives as milliseconds since 1970.
 package enum EpochMilliseconds {
-    /// Why it is refused, if it looks like a time of these decades in another unit.
+    /// The reason for refusing a number that looks like a present-day time in another unit.
     ///
-    /// As milliseconds, those are early in 1970 or after 2286. `Int64.max` means "never".
+    /// As milliseconds, such times are early in 1970 or after 2286. `Int64.max` means "never".
     package static func refusal(of number: Int64) -> String? {
         let reason: String? =
             switch number {

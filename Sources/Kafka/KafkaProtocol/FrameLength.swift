@@ -21,7 +21,7 @@ package enum FrameLength {
     }
 }
 
-/// What is wrong with a stream of frames.
+/// An error in a stream of frames.
 package enum FrameLengthError: Error, Equatable, CustomStringConvertible {
     case http
     case tls

@@ -2,8 +2,8 @@ import Bytes
 
 /// A batch without records, which covers offsets whose records were compacted away or lost.
 ///
-/// A CRC does not cover the base offset, so a log with implicit gaps could not be told from one
-/// with a flipped bit (docs/decisions/0031-gaps-are-explicit-in-segments.md).
+/// A CRC does not cover the base offset, so a log with implicit gaps could not be distinguished
+/// from one with a flipped bit (docs/decisions/0031-gaps-are-explicit-in-segments.md).
 extension RecordBatch {
     /// The most offsets that one batch can cover.
     package static let longestGap = Int64(Int32.max) + 1

@@ -1,4 +1,4 @@
-/// What is wrong with a batch a client sent.
+/// A defect of a batch that a client sent.
 package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
     case truncated(Int)
     case length(Int32)
@@ -17,10 +17,11 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
     case payload(String)
     case record(index: Int32, String)
     case logAppendTime
-    /// Records break rules of the topic; `first` says how the first of them does.
+    /// Records break rules of the topic; `first` describes the first violation.
     case rejected([RejectedRecord], first: String)
 
-    /// Clients retry CORRUPT_MESSAGE, so it is only for what damage in transit explains.
+    /// The client's error; clients retry CORRUPT_MESSAGE, so it is only for defects that damage in
+    /// transit explains.
     package var errorCode: ErrorCode {
         switch self {
         case .checksum: .corruptMessage

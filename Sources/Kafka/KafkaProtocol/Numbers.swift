@@ -1,4 +1,4 @@
-/// The place of a record in its partition.
+/// The position of a record in its partition.
 package struct Offset: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var rawValue: Int64
     package static let zero = Offset(0)

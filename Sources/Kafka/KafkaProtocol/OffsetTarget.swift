@@ -2,7 +2,7 @@
 package struct OffsetBounds: Sendable, Equatable {
     package let start: Int64
     package let end: Int64
-    /// The first record at or after the time of a target, if there is one.
+    /// The offset of the first record at or after a target's time, if there is one.
     package var atTime: Int64?
 
     package init(start: Int64, end: Int64, atTime: Int64? = nil) {
@@ -10,7 +10,7 @@ package struct OffsetBounds: Sendable, Equatable {
     }
 }
 
-/// A place in each of several partitions, to seek to or to truncate at.
+/// A position in each of several partitions, to seek to or to truncate at.
 package enum OffsetTarget: Sendable, Equatable {
     case start
     case end

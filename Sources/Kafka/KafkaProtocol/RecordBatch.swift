@@ -20,7 +20,7 @@ import Platform
 /// checks the records.
 package struct RecordBatch: Sendable, Equatable {
     package static let headerBytes = 61
-    /// What the length field does not count: base offset and the length itself.
+    /// The bytes that the length field does not count: the base offset and the length itself.
     package static let lengthPrefixBytes = 12
     package static let noTimestamp: Int64 = -1
 
@@ -63,7 +63,7 @@ package struct RecordBatch: Sendable, Equatable {
         return Int32(clamping: sum > Int64(Int32.max) ? sum - Int64(Int32.max) - 1 : sum)
     }
 
-    // MARK: Making one
+    // MARK: Creating
 
     /// A batch that was checked when it was appended.
     package init(committed bytes: ByteSlice) {
@@ -71,7 +71,7 @@ package struct RecordBatch: Sendable, Equatable {
         self.init(unchecked: bytes)
     }
 
-    /// The one batch a producer sent for a partition, checked but for its records.
+    /// Validates the one batch that a producer sent for a partition, except for its records.
     ///
     /// `allowsTransactional` is for a caller that verifies the batch's transaction.
     package static func validated(
@@ -106,7 +106,7 @@ package struct RecordBatch: Sendable, Equatable {
         return batch
     }
 
-    /// The batch at the start of `bytes`, by its own length; what follows it is not looked at.
+    /// The batch at the start of `bytes`, by its own length; any further bytes are ignored.
     package static func framed(_ bytes: ByteSlice) throws(InvalidBatch) -> RecordBatch {
         guard bytes.count >= 17 else { throw .truncated(bytes.count) }
         let magic = Int8(bitPattern: bytes[16])
@@ -119,9 +119,9 @@ package struct RecordBatch: Sendable, Equatable {
         return RecordBatch(unchecked: bytes[0..<Int(length) + lengthPrefixBytes])
     }
 
-    // MARK: What the broker changes
+    // MARK: Changes by the broker
 
-    /// Writes offset and epoch into the batch, which nobody else may hold yet.
+    /// Writes the offset and epoch into the batch, which must not be shared yet.
     package func assign(baseOffset: Offset, leaderEpoch: LeaderEpoch) {
         bytes.patchBigEndian(baseOffset.rawValue, at: 0)
         bytes.patchBigEndian(leaderEpoch.rawValue, at: 12)
@@ -134,7 +134,7 @@ package struct RecordBatch: Sendable, Equatable {
         updateChecksum()
     }
 
-    /// Has the header state the records' own largest timestamp, which changes its CRC.
+    /// Sets the header's timestamp to the records' largest, which changes the CRC.
     func setCreateTime(largest: Int64) {
         bytes.patchBigEndian(attributes & ~0x08, at: 21)
         bytes.patchBigEndian(largest, at: 35)
@@ -159,6 +159,6 @@ package struct RecordBatch: Sendable, Equatable {
         bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[21...])) }
     }
 
-    /// Whether the stated CRC is right; for what was read back from a disk.
+    /// Whether the stated CRC is right; used for batches that were read from a disk.
     package var isIntact: Bool { computedChecksum == checksum }
 }

@@ -86,7 +86,7 @@ package struct RecordBatchBuilder: ~Copyable {
         return batch
     }
 
-    /// The same, with its records compressed.
+    /// Like ``finish()``, with the records compressed.
     package consuming func finish(compressedBy compressor: Compressor) -> RecordBatch {
         let batch = finish()
         let records = batch.bytes.dropFirst(RecordBatch.headerBytes)

@@ -7,7 +7,8 @@ import Compression
 package final class RecordDecoder {
     /// The most that the records of one compressed batch may take uncompressed.
     package static let maxRecordBytes = 64 << 20
-    /// Holds a batch of every client at its default settings; larger ones get memory per batch.
+    /// The size of the reused buffer, which fits any client's default batch; larger batches get
+    /// their own memory.
     private static let keptBytes = 2 << 20
 
     private let limit: Int

@@ -1,11 +1,11 @@
 import Bytes
 import Compression
 
-/// What a topic asks of the records that are produced to it.
+/// A topic's requirements for the records that are produced to it.
 package struct RecordRules: Sendable {
     /// The timestamps that records may have; `nil` where the broker's time replaces them.
     package var timestamps: ClosedRange<Int64>?
-    /// How batches are stored; `nil` for as they came.
+    /// The compression of stored batches; `nil` keeps the producer's.
     package var compressor: Compressor?
     /// The largest batch that is stored, in bytes.
     package var maxBatchBytes: Int
@@ -24,7 +24,7 @@ package struct RecordRules: Sendable {
         self.requiresKeys = requiresKeys
     }
 
-    /// A batch that passed, and what it took to check it.
+    /// A batch that passed its checks, with its uncompressed records.
     package struct Checked: Sendable {
         package let batch: RecordBatch
         /// Uncompressed; valid until the decoder's next call.
@@ -36,10 +36,10 @@ package struct RecordRules: Sendable {
         compressor.map { $0.codec != batch.compression } ?? false
     }
 
-    /// Checks every record of a batch that nobody else holds yet, and returns the batch to store.
+    /// Checks every record of a batch that is not shared yet, and returns the batch to store.
     ///
-    /// That is the same bytes, unless the header's largest timestamp is wrong, which is corrected in
-    /// place, or the codec is not the topic's.
+    /// The result has the same bytes, unless the codec is not the topic's, or the header's largest
+    /// timestamp is wrong, which is corrected in place.
     package func check(
         _ batch: RecordBatch,
         with decoder: RecordDecoder

@@ -6,10 +6,11 @@ package struct RejectedRecord: Equatable, Sendable {
         case timestamp = "a timestamp outside the range that the topic allows"
     }
 
-    /// The most that a batch names, and that a response names beyond the first of each batch.
+    /// The most rejected records that are reported per batch, and per response beyond the first of
+    /// each batch.
     package static let limit = 10_000
 
-    /// Its place in the batch.
+    /// The record's index in the batch.
     package let index: Int32
     /// `nil` if another node gave a reason that is not one of these.
     package let reason: Reason?

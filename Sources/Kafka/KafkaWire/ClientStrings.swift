@@ -51,9 +51,10 @@ extension String {
 
     package var wireByteCount: Int { mayHaveEscapes ? wireBytes.count : utf8.count }
 
-    /// The bytes read as Kafka reads them: as UTF-8, with U+FFFD for what is not.
+    /// The bytes decoded as Kafka does: as UTF-8, with U+FFFD for invalid bytes.
     ///
-    /// For display and for what Kafka computes from characters; not for comparing.
+    /// Use it for display and for values that Kafka computes from characters, but not for
+    /// comparing.
     package var wireText: String {
         mayHaveEscapes ? String(decoding: wireBytes, as: UTF8.self) : self
     }

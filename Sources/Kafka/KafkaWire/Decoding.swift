@@ -1,6 +1,6 @@
 import Bytes
 
-/// What generated decoders are made of.
+/// The building blocks of generated decoders.
 ///
 /// `flexible` chooses between fixed lengths (-1: null) and compact ones (a varint of length + 1, 0:
 /// null), as the protocol guide defines them.
@@ -21,8 +21,8 @@ extension ByteReader {
         return length == -1 ? nil : length
     }
 
-    /// A string has 32,767 bytes at most in either form, so that what came in one can leave in the
-    /// other.
+    /// A string has at most 32,767 bytes in either form, so that one received in one form can be
+    /// sent in the other.
     private mutating func readStringLength(flexible: Bool) throws(MalformedBytes) -> Int? {
         if flexible {
             let length = try readLength(flexible: true)
@@ -121,7 +121,7 @@ extension ByteReader {
         elementsLeft -= count
     }
 
-    /// The protocol knows of a handful.
+    /// A generous limit; the protocol defines only a few tagged fields.
     private static let maxTaggedFields = 1_000
 
     package mutating func readTaggedFields() throws(MalformedBytes) -> [TaggedField] {

@@ -1,6 +1,6 @@
 import Bytes
 
-/// What generated encoders are made of.
+/// The building blocks of generated encoders.
 extension ByteWriter {
     private mutating func writeLength(_ length: Int, flexible: Bool) {
         if flexible {
@@ -56,11 +56,11 @@ extension ByteWriter {
     }
 }
 
-/// Why a message cannot be written in a version; a mistake of the program's.
+/// Why a message cannot be written in a version, which is a bug in this program.
 package enum EncodingError: Error, Equatable {
     case fieldNotInVersion(message: String, field: String, version: Int16)
     case unexpectedNull(message: String, field: String, version: Int16)
-    /// Longer than a length that is not compact can say.
+    /// The string is too long for a non-compact length.
     case stringTooLong(Int)
 }
 

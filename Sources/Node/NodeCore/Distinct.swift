@@ -1,5 +1,6 @@
 extension Sequence {
-    /// The first of each kind: who asks for a thing many times is told of it once.
+    /// The first element of each kind, so that an item that is requested many times gets one
+    /// result.
     package func distinct<Kind: Hashable>(by kind: (Element) -> Kind) -> [Element] {
         var seen: Set<Kind> = []
         return filter { seen.insert(kind($0)).inserted }

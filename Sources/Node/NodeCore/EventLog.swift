@@ -1,9 +1,9 @@
 import Platform
 import Synchronization
 
-/// Logs events that an operator looks up afterwards, of which clients can cause any number.
+/// Logs events that an operator looks up afterwards, and that clients can cause in any number.
 ///
-/// Unlike a ``LogLimiter`` it lets a burst through, since each line is about something else.
+/// Unlike a ``LogLimiter`` it allows a burst, since each line is about a different event.
 package final class EventLog: Sendable {
     static let linesPerPeriod = 100
     private static let period = Int64.seconds(10)
@@ -22,7 +22,7 @@ package final class EventLog: Sendable {
         self.clock = clock
     }
 
-    /// A client's text as a field's value, which it cannot end.
+    /// Escapes a client's text as a field's value, so that it cannot end the field.
     package static func value(_ text: String) -> String { AuditLogger.value(text) }
 
     package func info(_ message: String, _ fields: @autoclosure () -> KeyValuePairs<String, String>)

@@ -1,11 +1,11 @@
 import ClusterMetadata
 import Synchronization
 
-/// Who leads a partition, as a replica on this node knows it.
+/// The leader of a partition, as a replica on this node knows it.
 package struct KnownLeader: Sendable, Equatable {
     /// `nil` while none is known.
     package let id: Int32?
-    /// The Raft term it leads in, or the latest there was.
+    /// The Raft term in which it leads, or the latest known term.
     package let epoch: Int32
 
     package init(id: Int32?, epoch: Int32) {
@@ -16,13 +16,13 @@ package struct KnownLeader: Sendable, Equatable {
 
 /// The leaders of the partitions that have a replica on this node, for all loops to read.
 ///
-/// By group, as another topic of the name may have gone before. Asked for metadata and when a
-/// partition starts; producing and fetching ask the shard that has the partition.
+/// The table is keyed by Raft group, since an earlier topic may have had the same name. It serves
+/// metadata requests and partition startup; produces and fetches ask the partition's shard.
 package final class LeaderTable: Sendable {
     private struct Waiter {
         let groupID: UInt64
         let signal: Signal
-        /// It gives up when the disk is full.
+        /// Whether the waiter gives up when the disk is full.
         let needsFreeSpace: Bool
     }
     /// A partition that this node has begun to lead.
@@ -31,14 +31,14 @@ package final class LeaderTable: Sendable {
         let epoch: Int32
     }
     private struct State {
-        /// The epochs this node leads in, and is ready to serve.
+        /// The epochs of the groups that this node leads and is ready to serve.
         var epochs: [UInt64: Int32] = [:]
         var observer: Observer?
         var leaders: [UInt64: KnownLeader] = [:]
-        /// Those that cannot come up.
+        /// The groups whose replica cannot start.
         var abandoned: Set<UInt64> = []
         var waiters: [Waiter] = []
-        /// How often it was said that the disk is full.
+        /// The number of reports that the disk is full.
         var fullDisks = 0
     }
     package let nodeID: Int32
@@ -46,13 +46,13 @@ package final class LeaderTable: Sendable {
 
     package init(nodeID: Int32) { self.nodeID = nodeID }
 
-    /// Who is told of every partition that this node begins to lead.
+    /// Is notified of every partition that this node begins to lead.
     package final class Observer: Sendable {
         let leads: @Sendable (Leading) -> Void
         package init(_ leads: @escaping @Sendable (Leading) -> Void) { self.leads = leads }
     }
 
-    /// Tells `observer` of what is led already, and from now on of what comes.
+    /// Notifies `observer` of the partitions that this node already leads, and of all later ones.
     package func observe(_ observer: Observer) {
         let led = state.withLock { state in
             state.observer = observer
@@ -63,7 +63,7 @@ package final class LeaderTable: Sendable {
         }
     }
 
-    /// This node leads and serves, or does not any more.
+    /// Records that this node leads and serves in `epoch`, or with `nil` that it has stopped.
     package func set(_ groupID: UInt64, epoch: Int32?) {
         let observer = state.withLock { state in
             state.epochs[groupID] = epoch
@@ -75,7 +75,8 @@ package final class LeaderTable: Sendable {
         wakeWaiters(for: groupID)
     }
 
-    /// A replica here has learned who leads; this node too may be meant, before it serves.
+    /// Records the leader that a local replica has learned of, which may be this node before it
+    /// serves.
     package func follow(_ groupID: UInt64, _ leader: KnownLeader) {
         let isElsewhere = leader.id != nil && leader.id != nodeID
         state.withLock { state in
@@ -85,7 +86,7 @@ package final class LeaderTable: Sendable {
         if isElsewhere { wakeWaiters(for: groupID) }
     }
 
-    /// Nobody waits any longer for a partition that cannot come up.
+    /// Ends the waits for a partition that cannot start.
     package func abandon(_ groupID: UInt64) {
         state.withLock { state in
             state.abandoned.insert(groupID)
@@ -94,7 +95,7 @@ package final class LeaderTable: Sendable {
         wakeWaiters(for: groupID)
     }
 
-    /// The replica on this node is gone.
+    /// Records that the replica on this node is gone.
     package func remove(_ groupID: UInt64) {
         state.withLock { state in
             state.epochs[groupID] = nil
@@ -114,7 +115,7 @@ package final class LeaderTable: Sendable {
         for waiter in waiters { waiter.signal.fire() }
     }
 
-    /// The write-ahead log waits for room.
+    /// Records that the write-ahead log waits for free space.
     package func diskIsFull() {
         let waiters = state.withLock { state in
             state.fullDisks += 1
@@ -125,19 +126,19 @@ package final class LeaderTable: Sendable {
         for waiter in waiters { waiter.signal.fire() }
     }
 
-    /// The groups that this node leads and serves, and those whose replica cannot come up.
+    /// The groups that this node leads and serves, and those whose replica cannot start.
     package var groups: (led: Set<UInt64>, abandoned: Set<UInt64>) {
         let (epochs, abandoned) = state.withLock { ($0.epochs, $0.abandoned) }
         return (Set(epochs.keys), abandoned)
     }
 
-    /// How many partitions lead here.
+    /// The number of partitions that this node leads.
     package var count: Int { state.withLock { $0.epochs.count } }
 
     /// The epoch this node leads in.
     package func epoch(of groupID: UInt64) -> Int32? { state.withLock { $0.epochs[groupID] } }
 
-    /// Who leads, if a replica on this node knows; this node only once it serves.
+    /// The leader, if a replica on this node knows it; this node counts only once it serves.
     package func leader(of groupID: UInt64) -> KnownLeader? {
         state.withLock { state in
             if let epoch = state.epochs[groupID] { return KnownLeader(id: nodeID, epoch: epoch) }
@@ -146,8 +147,7 @@ package final class LeaderTable: Sendable {
         }
     }
 
-    /// Who leads a partition, whether or not it has a replica on this node: as that knows it, or
-    /// else as the metadata has it.
+    /// A partition's leader according to the local replica, or else according to the metadata.
     package func leader(
         of partition: MetadataImage.Partition,
         in image: MetadataImage
@@ -157,10 +157,11 @@ package final class LeaderTable: Sendable {
         return view.leader < 0 ? nil : view.leader
     }
 
-    /// Returns once each of the partitions has a leader that serves here or is another node, was
-    /// abandoned, or is not to be on this node any more.
+    /// Returns once each partition is served here, is led by another node, was abandoned, or is no
+    /// longer assigned to this node.
     ///
-    /// Who `needsFreeSpace` does not wait for a disk that is full: nobody is elected on it.
+    /// With `needsFreeSpace` it also returns when the disk is full, since no election can succeed
+    /// then.
     package func waitForLeaders(
         of groups: [UInt64],
         in published: PublishedImage,
@@ -173,7 +174,8 @@ package final class LeaderTable: Sendable {
                 needsFreeSpace: needsFreeSpace,
                 since: fullDisks
             ) {
-                // After the signal is there: a removal that the image does not show yet will fire it.
+                // Check after registering the signal, so that a removal that the image does not
+                // show yet will fire it.
                 guard published.hosts(groupID, on: nodeID) else {
                     forget(signal)
                     break
@@ -183,7 +185,8 @@ package final class LeaderTable: Sendable {
         }
     }
 
-    /// Fires when something about the partition has changed; `nil` when there is nothing to wait for.
+    /// A signal that fires when the partition's state changes; `nil` if there is nothing to wait
+    /// for.
     private func signal(
         for groupID: UInt64,
         needsFreeSpace: Bool,

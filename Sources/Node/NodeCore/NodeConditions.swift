@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Something that a part of a node has found wrong, for the cluster's health.
+/// A fault that a part of a node has found, for the cluster's health.
 package struct NodeCondition: Sendable, Equatable {
     package enum Severity: UInt8, Sendable {
         /// Listed, but the cluster counts as healthy.

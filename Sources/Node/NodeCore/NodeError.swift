@@ -6,7 +6,7 @@ package enum NodeError: Error, CustomStringConvertible {
     case notRegistered(Int32, MetadataError)
     case logLost(Int32, directory: KafkaUUID)
     case noBootstrapUser(MetadataError)
-    /// With the cause and the remedy.
+    /// The text has the cause and the remedy.
     case unreadableMetadata(String)
     case forkedMetadata(Int32)
     case offlineMetadata(Int32, any Error)

@@ -21,7 +21,7 @@ extension MetadataImage {
         storedTopic(inDirectory: directory.topic)?.partitions[checked: directory.partition]
     }
 
-    /// Also names the partitions of kept topics.
+    /// The partition that a Raft group holds, including those of kept topics.
     package func storedName(ofGroup id: UInt64) -> TopicPartition? {
         groups[id].map { TopicPartition(topic: $0.topic, partition: $0.index) }
     }

@@ -27,18 +27,18 @@ package final class PublishedImage: Sendable {
     /// version stays the same.
     package var version: UInt64 { publications.load(ordering: .acquiring) }
 
-    /// Read for every request, so it takes no lock.
+    /// Whether the cluster has any quota; it is read for every request, so it takes no lock.
     package var hasQuotas: Bool { quotasExist.load(ordering: .relaxed) }
 
-    /// Of the cluster's policy; likewise.
+    /// Whether the cluster's policy restricts clients; it also takes no lock.
     package var restrictsClients: Bool { clientsAreRestricted.load(ordering: .relaxed) }
 
-    /// Reads the image where it is; `body` is short, for others wait.
+    /// Reads the image in place, under a lock, so `body` must be short.
     package func read<T: Sendable>(_ body: (borrowing MetadataImage) -> T) -> T {
         state.withLock { body($0.image) }
     }
 
-    /// Whether the partition is to have a replica on a node.
+    /// Whether the partition is assigned a replica on a node.
     func hosts(_ groupID: UInt64, on node: Int32) -> Bool {
         read { $0.partition(ofGroup: groupID)?.assignment.isHosted(on: node) ?? false }
     }
@@ -57,7 +57,7 @@ package final class PublishedImage: Sendable {
         for waiter in due { waiter.signal.fire() }
     }
 
-    /// Returns once an image is published of which `holds` is true, or the time is over.
+    /// Returns once a published image satisfies `holds`, or the time is up.
     package func wait(
         on loop: EventLoop,
         nanoseconds: Int64,

@@ -1,9 +1,9 @@
 import Raft
 
-/// How a replica abstains whose data directory is an old copy.
+/// How a replica abstains if its data directory is an old copy.
 package struct RollbackAbstention: Sendable {
     package let fence: Term
-    /// Of exactly two voters, the other, which has every committed entry.
+    /// In a group of exactly two voters, the other voter, which has every committed entry.
     package let otherVoter: Int32?
 
     package init(fence: Term, otherVoter: Int32?) {

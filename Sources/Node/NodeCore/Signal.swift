@@ -25,12 +25,12 @@ package final class Signal: Sendable {
         waiting?.resume()
     }
 
-    /// Forgets that it has fired, for the next wait; only while nobody waits.
+    /// Resets the signal for the next wait; call it only while no task waits.
     ///
-    /// A late `fire` for the earlier wait ends the next one, so check what was waited for.
+    /// A late `fire` for the earlier wait ends the next one, so check the awaited condition.
     package func reset() { state.withLock { $0 = .idle } }
 
-    /// Returns once `fire` was called, before or after.
+    /// Returns once `fire` has been called, whether before or after this call.
     package func wait() async {
         await withUnsafeContinuation { continuation in
             let hasFired = state.withLock { state in

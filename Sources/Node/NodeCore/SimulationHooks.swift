@@ -6,7 +6,7 @@ extension CoverageMark {
     package static let referenceLost = Self("reference-lost")
     package static let staleReadRefused = Self("stale-read-refused")
     package static let skippedReadChecked = Self("skipped-read-checked")
-    /// A bug, and so in no list: a fetch session skips a partition that has changed.
+    /// A fetch session skips a partition that has changed; this is a bug, so no list expects it.
     package static let changeNotFetched = Self("change-not-fetched")
     package static let scrubPassFinished = Self("scrub-pass-finished")
     package static let segmentDamageFound = Self("segment-damage-found")
@@ -93,17 +93,17 @@ extension PlantedMistake {
     package static let acknowledgedAtAppend = Self()
     /// A batch that is checked on its loop is appended before those that wait for the worker.
     package static let batchOvertakesBacklog = Self()
-    /// A commit of offsets is acknowledged whatever became of its record.
+    /// A commit of offsets is acknowledged whether or not its record was committed.
     package static let offsetsNotAwaited = Self()
     /// Offsets are replayed only by the replica that leads.
     package static let followersDoNotReplay = Self()
-    /// Groups are written to their log once more whatever is under way.
+    /// Groups are written to their log again without waiting for writes in progress.
     package static let groupsNotAwaited = Self()
-    /// Decisions on metadata are answered when the node that makes them has written them.
+    /// Metadata decisions are acknowledged as soon as the deciding node has written them.
     package static let decisionNotAwaited = Self()
     /// A replica serves what it has not yet cleaned, although others drop its tombstones.
     package static let staleReplicaServes = Self()
-    /// Fetch sessions do not learn that only a log's start has moved.
+    /// Fetch sessions are not notified when only a log's start has moved.
     package static let logStartNotMarked = Self()
     /// An upload is committed although its PUT has failed.
     package static let uploadNotAwaited = Self()
@@ -139,7 +139,7 @@ extension PlantedMistake {
     package static let keptTopicRemoved = Self()
     /// A node expires data by a clock that the cluster does not share.
     package static let wrongClockExpires = Self()
-    /// A topic is compacted further than the copy that keeps its records has come.
+    /// A topic is compacted beyond the progress of the copy that keeps its records.
     package static let compactionBeforeCopy = Self()
 }
 #endif

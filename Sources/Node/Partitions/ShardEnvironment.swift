@@ -8,26 +8,26 @@ import RaftRuntime
 import ServerDefaults
 import WriteAheadLog
 
-/// What the shards of a node share.
+/// The resources and settings that all shards of a node share.
 package struct ShardEnvironment: Sendable {
-    /// Each has a shard.
+    /// The number of event loops, each with one shard.
     package var loops = 1
     package let files: FileSystem
     package let dataDirectory: String
     package let quarantine: Quarantine
     package var conditions = NodeConditions()
     package let wal: GroupCommitWAL
-    /// Segments are written and partitions opened here, those of each loop on a worker of its own.
+    /// The worker that writes segments and opens partitions; each loop has its own.
     package var segmentWriter: SegmentWorker
-    /// Produced batches are decompressed here; loops may share one.
+    /// The worker that decompresses produced batches; loops may share one.
     package var codecWorker: CodecWorker
-    /// Segments and the WAL are read here; each loop has its own.
+    /// The workers that read segments and the WAL; each loop has its own set.
     ///
     /// Fetches use all of them, so that one checks its batches while another waits for the disk.
     package var coldReaders: [Worker]
     package let replicaID: ReplicaID
     package let raft: RaftConfig
-    /// To the other nodes; `nil` where there are none.
+    /// The transport to the other nodes; `nil` on a standalone node.
     package let transport: (any RaftTransport)?
     package let budget: MemoryBudget
     let cacheBytesPerLoop: Int
@@ -35,30 +35,30 @@ package struct ShardEnvironment: Sendable {
     package let published: PublishedImage
     package let clusterClock: ClusterClock
     package let deletionActs: DeletionActs
-    /// Between two looks at retention.
+    /// The interval between retention checks.
     package let retentionNanoseconds: Int64
     /// How long an idle idempotent producer is remembered.
     let producerMilliseconds: Int64
     package let log: Logger
     let makeGenerator: @Sendable () -> SeededGenerator
-    /// Of the whole node; `nil` where there are no others.
+    /// The node-wide limits on snapshots; `nil` on a standalone node.
     package var snapshotLimits: SnapshotLimits?
     package var raftMetrics = RaftRuntimeMetrics()
-    /// Bytes of entries kept for replicas that lag although segments have them; `nil`: an eighth of
+    /// The limit on flushed entries that are kept for lagging replicas; `nil` means an eighth of
     /// the cache.
     var keptBytesPerLoop: Int?
     package var openFiles = OpenFileCache(limit: BrokerSettings().maxOpenSegmentFiles)
     package var diskBudget = DiskBudget(
         bytesPerSecond: BrokerSettings().options.backgroundBytesPerSecond
     )
-    /// To ask the other nodes; `nil` where there are none.
+    /// Returns the client for calls to other nodes; `nil` on a standalone node.
     package var calls: @Sendable () -> (any NodeCalls)? = { nil }
     package var stateMemory = StateMemory()
     package var shareWaitingRecords = BrokerSettings().shareWaitingRecords
     package var directWrites = DirectWriteLimits()
     package var directWriteMetrics = DirectWriteMetrics()
     package var segmentDisk: SegmentDisk?
-    /// Of the whole node, without those of internal topics.
+    /// The node-wide count of produced records, excluding internal topics.
     package let producedRecords = Counter()
 
     package init(
@@ -104,14 +104,14 @@ package struct ShardEnvironment: Sendable {
         self.makeGenerator = makeGenerator
     }
 
-    /// What overrides a setting of this node now, if anything does.
+    /// The dynamic value that currently overrides a setting of this node, if any.
     package func dynamicValue(of setting: DynamicSetting) -> Int? {
         published.read { $0.number(of: setting, on: leaders.nodeID) }
     }
 
     func featureLevel() -> FeatureLevel { published.read { $0.featureLevel } }
 
-    /// What the feature level allows logs to write and send.
+    /// The format that the feature level allows logs to write and send.
     package func logFormat() -> LogFormat {
         let level = featureLevel()
         return level >= .level3 ? .level3 : level >= .level2 ? .level2 : .initial
@@ -130,23 +130,24 @@ package struct ShardEnvironment: Sendable {
             path: "\(dataDirectory)/topics/\(id.topic)-\(id.partition)",
             files: files,
             openFiles: openFiles,
-            // A start does not cut what follows the batches of an internal topic.
+            // Startup does not cut off the bytes after the last batch of an internal topic.
             disk: InternalTopic(rawValue: id.topic) == nil ? segmentDisk : nil
         )
     }
 }
 
-/// What the WAL remembered of a group, on its way to the loop that will own it.
+/// A group's state as recovered from the WAL, before it is handed to its loop.
 package typealias RecoveredGroup = WALRaftStorage
 
 extension EffectiveTopicConfiguration {
-    /// The start of a mirror follows its source's, whose segments and sizes are not ours.
+    /// False for a mirror, whose log start follows the source's, since their segments and sizes
+    /// differ.
     package var hasOwnRetention: Bool { !mirror.isUnpromoted }
 }
 
 extension LogConfiguration {
-    /// The broker's own topics are kept whole, whatever their configuration says: it reads them from
-    /// their start.
+    /// Internal topics have no retention, whatever their configuration, because the broker reads
+    /// them from the start.
     init(
         _ topic: EffectiveTopicConfiguration,
         of id: TopicPartition,

@@ -7,16 +7,17 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Bounds what one replica has acknowledged from memory, in time and in offsets.
+/// Limits, in time and in offsets, the records that one replica has acknowledged from memory.
 ///
 /// Confined to the partition's loop.
 final class CachedPartition: EntryCachePolicy {
-    /// No cached offset lies further beyond the segments, so a loss that skips as many reuses none.
+    /// The limit on cached offsets beyond the segments; a loss skips this many, so no offset is
+    /// reused.
     ///
     /// A release that lowered it would skip too few after an earlier release's crash.
     static let maxOffsets: Int64 = 1_000_000
 
-    /// Cached entries of this age are flushed; at twice the age the WAL takes them.
+    /// Cached entries of this age are flushed; at twice the age they are written to the WAL.
     private static let flushAge = Int64.milliseconds(2 * TopicWriteCaching.syncMilliseconds / 5)
     /// Fewer bytes cost less in the WAL's shared sync than in a flush of their own.
     private static let leastFlushBytes = 64 << 10
@@ -52,7 +53,7 @@ final class CachedPartition: EntryCachePolicy {
         return true
     }
 
-    /// A transaction's commit is synced at its coordinator, and must not outlive its records.
+    /// A transaction's commit is synced at its coordinator, so its records must be synced too.
     ///
     /// The same holds for the settling of a job and its dead letter.
     private func mustBeSynced(_ batch: RecordBatch) -> Bool {

@@ -43,7 +43,8 @@ package enum CachingCommand: FeatureCommand, Equatable, BinaryCodable {
     ])
 }
 
-/// Whether a partition's replicas may cache writes, and what that has cost; from feature level 4 on.
+/// Whether a partition's replicas may cache writes, and the losses from that; from feature level 4
+/// on.
 ///
 /// Layout: is on u8, suspects a loss u8, losses u32, and the last one as in a ``CachingCommand``.
 package struct CachingSection: PartitionState, Equatable {
@@ -51,12 +52,13 @@ package struct CachingSection: PartitionState, Equatable {
     package static var tag: UInt16 { 160 }
     package static var outlivesRecords: Bool { false }
 
-    /// It is in the log, so that no replica caches an entry that was proposed after it was turned off.
+    /// Whether caching is on; this is in the log, so that no replica caches an entry proposed after
+    /// it was turned off.
     package private(set) var isOn = false
-    /// A leader has yet to record a loss.
+    /// Whether a leader has yet to record a loss.
     private(set) var suspectsLoss = false
     package private(set) var lossCount = 0
-    /// The last one.
+    /// The last recorded loss.
     package private(set) var loss: CachedWriteLoss?
 
     package init() {}
@@ -106,6 +108,6 @@ package struct CachingSection: PartitionState, Equatable {
 }
 
 extension PartitionLog {
-    /// As committed.
+    /// The committed state of write caching.
     package var writeCaching: CachingSection { features[CachingSection.self] }
 }

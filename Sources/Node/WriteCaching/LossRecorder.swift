@@ -6,10 +6,12 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Has a leader that may lack cached records record that, and skip their offsets, before it serves.
+/// Makes a leader that may lack cached records record the loss, and skip their offsets, before it
+/// serves.
 ///
 /// Consumers may have read and committed those offsets. If new records got them, a group would
-/// pass over these in silence. Each step is an entry, so a later leader goes on where this one stops.
+/// silently skip the new records. Each step is a Raft entry, so a later leader continues where this
+/// one stops.
 final class LossRecorder: LeadershipGate {
     private let logger: Logger
     private let clock: ClusterClock

@@ -8,8 +8,8 @@ import RaftRuntime
 
 /// Lets the partitions of one loop whose topics have `write.caching` acknowledge from memory.
 ///
-/// A leader commits whether its partition caches, and each replica follows that as it applies it
-/// (docs/decisions/0104-write-caching.md).
+/// A leader commits an entry that turns caching on or off, and each replica switches when it
+/// applies that entry (docs/decisions/0104-write-caching.md).
 package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private static let checkInterval = Int64.milliseconds(250)
@@ -18,10 +18,10 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     private weak var shard: PartitionShard?
     private let lossNotice = RaftPayload(CachingCommand.suspectLoss.entry)
     private var cached: [UInt64: CachedPartition] = [:]
-    /// Those whose replica is marked.
+    /// The cached partitions whose replica is marked.
     private var timed: [CachedPartition] = []
     private var timer: LoopTimer?
-    /// By group, what this leader has proposed last.
+    /// The setting that this leader last proposed, per group.
     private var proposed: [UInt64: Bool] = [:]
     private var isStopped = false
 
@@ -30,7 +30,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
         loop = shard.loop
     }
 
-    /// Before any partition starts.
+    /// Call it before any partition starts.
     package static func register(with shard: isolated PartitionShard) {
         shard.features.add(ShardCaching(of: shard))
         shard.features.leadershipGates.append(LossRecorder(in: shard.environment))
@@ -77,12 +77,13 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
         cachingChanged(in: partition, to: false)
     }
 
-    /// The shard ends the caching after its last flush, which spares the WAL those entries.
+    /// The shard ends caching only after its last flush, so that those entries need not go to the
+    /// WAL.
     package func stop() { isStopped = true }
 
     func requestFlush(_ partition: Partition) { shard?.onLoop { $0.requestFlush(partition) } }
 
-    /// Returns the monotonic time.
+    /// Starts checking the age of a partition's cached entries, and returns the monotonic time.
     func startTiming(_ partition: CachedPartition) -> Int64 {
         timed.append(partition)
         scheduleCheck()

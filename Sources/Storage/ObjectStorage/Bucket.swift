@@ -42,12 +42,13 @@ package final class Bucket: Sendable {
         "\(ownersPrefix)\(incarnation)"
     }
 
-    /// Why nothing can be written or read, for the node's health; `nil` if nothing is known against it.
+    /// Why the bucket cannot be written or read, for the node's health; `nil` if no failure is
+    /// known.
     package var failure: ObjectStoreError? { ownership.failure ?? store.failure }
 
     package var claim: BucketClaim? { ownership.claim }
 
-    /// Takes the claim that the committed metadata has.
+    /// Adopts the claim from the committed metadata.
     package func adopt(_ claim: BucketClaim) { ownership.adopt(claim) }
 
     // MARK: Objects
@@ -60,7 +61,7 @@ package final class Bucket: Sendable {
         }
     }
 
-    /// Returns once the object is under the prefix, and that is still the cluster's.
+    /// Returns once the object is under the prefix, and the prefix is still the cluster's.
     package func write(
         _ body: ObjectBody,
         to key: String,
@@ -72,7 +73,7 @@ package final class Bucket: Sendable {
         if PlantedMistake.inForce == .uploadNotConfirmed { return }
         #endif
         try await ownership.confirmAfterWrite()
-        // A volume may have been away for just the write.
+        // Read the object back, because a volume may have been unmounted during just the write.
         let end = body.bytes.count
         do {
             _ = try await store.get(key, end > 0 ? .range(end - 1..<end) : .whole(limit: 0))
@@ -100,6 +101,6 @@ package final class Bucket: Sendable {
         return try await RecoveryPoint.list(in: store).filter { $0.incarnation <= own }
     }
 
-    /// Reading needs no ownership, and its bytes are not checked yet.
+    /// Access for reading, which needs no ownership; the bytes are not checked yet.
     package var reader: any ObjectSource { store }
 }

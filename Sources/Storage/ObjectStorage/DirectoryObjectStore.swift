@@ -9,7 +9,7 @@ package final class DirectoryObjectStore: ObjectStore {
     private let clock: any Clock
     private let timeout: Int64
     private let readers: TimedWorkers
-    /// Apart from the readers, so that no read waits for a sync.
+    /// Separate from the readers, so that no read waits for a sync.
     private let writers: TimedWorkers
     private let generator: Mutex<SeededGenerator>
 

@@ -6,16 +6,17 @@ import Platform
 ///
 /// A key is a path below the root. An object is written and synced in `.staging`, and then renamed
 /// into place, or linked if it must be absent, which is atomic between processes too. The root is
-/// never created here: if it is gone, so is its volume.
+/// never created here, because a missing root means that its volume is missing.
 struct ObjectDirectory: Sendable {
-    /// Unique among all writers, and dated, so that any of them can remove what a crash has left.
+    /// A name that is unique among all writers, and dated, so that any writer can remove the files
+    /// of a crash.
     struct StagingName {
         let milliseconds: Int64
         let random: UInt64
     }
 
     private static let stagingLifetimeMilliseconds: Int64 = 3_600_000
-    /// Parts of a key; it also ends a cycle of symbolic links.
+    /// The limit on the path components of a key, which also ends a cycle of symbolic links.
     private static let maxDepth = 16
 
     let root: String
@@ -39,7 +40,8 @@ struct ObjectDirectory: Sendable {
             removeFiles(in: staging, before: name.milliseconds - Self.stagingLifetimeMilliseconds)
             try writeFile(body, at: staged)
             isPlaced = try place(staged, at: path, condition)
-            // Also for an object that exists: its writer may not have synced these names yet.
+            // Sync even if the object existed, because its writer may not have synced these names
+            // yet.
             try syncDirectories(ancestors(of: path))
         } catch {
             throw failure(error, key)
@@ -238,7 +240,7 @@ struct ObjectDirectory: Sendable {
         case .other(errno: EACCES), .other(errno: EPERM), .other(errno: EROFS),
             .other(errno: ENOTDIR), .other(errno: ENOTSUP):
             error(.refused, key, "\(failure); the node needs a writable directory with hard links")
-        // Among these: a deletion has just removed the empty directory of a write.
+        // This includes a deletion that has just removed the empty directory of a write.
         default: error(.unavailable, key, "\(failure)")
         }
     }

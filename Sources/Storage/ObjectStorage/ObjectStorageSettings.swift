@@ -6,9 +6,9 @@ package struct ObjectStorageSettings: Sendable {
     package static let defaultSilenceMilliseconds: Int64 = 86_400_000
 
     package var store: any ObjectStore
-    /// A partition with so many new bytes uploads them at once; also the size of packed objects.
+    /// A partition with this many new bytes uploads them at once; also the size of packed objects.
     package var uploadBytes = 16 << 20
-    /// Time between two uploads of what all other partitions have.
+    /// The interval between uploads of all other partitions' new bytes.
     package var uploadIntervalMilliseconds: Int64 = 60_000
     /// The unit in which objects are checked and cached.
     package var blockBytes = 1 << 20
@@ -17,7 +17,7 @@ package struct ObjectStorageSettings: Sendable {
     package var recoveryIntervalMilliseconds: Int64 = 300_000
     /// How many of the newest recovery points are kept.
     package var keptRecoveryPoints = 12
-    /// How long another cluster under the prefix must be silent to count as gone.
+    /// How long another cluster under the prefix must be inactive to count as gone.
     package var silenceMilliseconds = defaultSilenceMilliseconds
     /// Encrypts the users of recovery points; without it they are left out.
     package var encryptionKey: EncryptionKey?

@@ -14,7 +14,7 @@ package final class RetryingStore: ObjectStore {
 
     private static let firstBackoff = Int64.milliseconds(50)
     private static let longestBackoff = Int64.seconds(5)
-    /// An operation that is not tried again for so long no longer counts as failing.
+    /// An operation that is not retried for this long no longer counts as failing.
     private static let failureLifetime = Int64.seconds(600)
 
     private let store: any ObjectStore

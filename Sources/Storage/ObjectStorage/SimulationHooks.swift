@@ -21,7 +21,7 @@ extension PlantedMistake {
     package static let extentEndIgnored = Self()
     /// The collector keeps only the objects that the newest recovery point names.
     package static let collectorIgnoresOlderPoints = Self()
-    /// A cluster writes and deletes without looking for a later owner.
+    /// A cluster writes and deletes without checking for a later owner.
     package static let ownershipNotChecked = Self()
     /// A cluster uploads and deletes although another has raised the bucket's generation.
     package static let bucketGenerationIgnored = Self()

@@ -3,13 +3,13 @@ import Cryptography
 import HTTP
 import Platform
 
-/// What a client's properties say about its login to Amazon MSK with IAM.
+/// A client's properties for logging in to Amazon MSK with IAM.
 package struct MSKOptions: Sendable, Equatable {
     package struct Role: Sendable, Equatable {
         let arn: String
         let session: String?
         let externalID: String?
-        /// Of STS.
+        /// The region of STS.
         let region: String?
 
         package init(arn: String, session: String?, externalID: String?, region: String?) {
@@ -20,7 +20,7 @@ package struct MSKOptions: Sendable, Equatable {
         }
     }
 
-    /// `nil` for that of the environment or the profile.
+    /// `nil` for the region of the environment or the profile.
     package var region: String?
     package var profile: String?
     package var accessKeyID: Secret?
@@ -28,7 +28,7 @@ package struct MSKOptions: Sendable, Equatable {
     package var sessionToken: Secret?
     package var credentialService = S3Options.CredentialService.none
     package var credentialEndpoint: HTTPURL?
-    /// Assumed with the credentials above.
+    /// A role to assume with the credentials above.
     package var role: Role?
 
     package init() {}
@@ -100,7 +100,7 @@ package struct MSKSigner: Sendable {
         clock = platform.clock
     }
 
-    /// A token ends with the credentials that signed it, if those end first.
+    /// Creates a token, which expires no later than the credentials that signed it.
     package func token() async throws(S3SetupError) -> (text: String, milliseconds: Int64) {
         let credentials: Credentials
         do {

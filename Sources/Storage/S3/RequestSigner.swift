@@ -4,7 +4,7 @@ import HTTP
 
 /// AWS Signature Version 4, in the Authorization header or in a URL.
 struct RequestSigner: Sendable {
-    /// In place of the hash of a body that a signed checksum header protects.
+    /// Replaces the hash of a body that a signed checksum header protects.
     static let unsignedPayload = "UNSIGNED-PAYLOAD"
     private static let algorithm = "AWS4-HMAC-SHA256"
 
@@ -29,7 +29,7 @@ struct RequestSigner: Sendable {
             + "Signature=\(signature)"
     }
 
-    /// A URL with these parameters, by which anybody may GET it for so many seconds.
+    /// A URL with these parameters, with which anyone may send a GET for `seconds`.
     func presign(
         _ url: HTTPURL,
         parameters: [String: String],

@@ -6,11 +6,11 @@ import Synchronization
 
 /// A prefix in a bucket of S3, or of a server that speaks its protocol.
 package final class S3ObjectStore: ObjectStore {
-    /// A response that is no error.
+    /// A successful response.
     private struct Reply {
         let response: HTTPResponse
         let document: XMLElement?
-        /// Those of the request, which the server's texts may repeat.
+        /// The request's secrets, which the server's texts may repeat.
         let secrets: [Secret]
     }
 
@@ -28,10 +28,11 @@ package final class S3ObjectStore: ObjectStore {
     private let loop: EventLoop
     /// Parses documents, and reads the files of credentials.
     private let worker: Worker
-    /// Hash the bodies for a store that confirms no CRC-32C; one thread would bound all uploads.
+    /// The workers that hash bodies for a store that confirms no CRC-32C; a single thread would
+    /// limit all uploads.
     private let hashers: [Worker]
     private let hashCount = Atomic(0)
-    /// Whether the last upload's response had a CRC-32C, which spares the next one its SHA-256.
+    /// Whether the last upload's response had a CRC-32C, so that the next upload needs no SHA-256.
     private let confirmsChecksums = Atomic(false)
 
     /// Loads libcurl, and sends nothing yet.
@@ -93,7 +94,8 @@ package final class S3ObjectStore: ObjectStore {
             : await nextHasher().run { HashFunction.sha256.hash(body).hexadecimal }
         request.headers["if-none-match"] = condition == .ifAbsent ? "*" : nil
         let headers = try await send(request, about: key).response.headers
-        // Local segments are deleted on this answer, so any web server's 200 is not enough.
+        // Local segments are deleted on this response, so a 200 from just any web server is not
+        // enough.
         guard headers["etag"] != nil else { throw notS3(key, "PutObject") }
         let failure: ObjectStoreError
         if settings.encryption != nil && headers["x-amz-server-side-encryption"] == nil {
@@ -108,7 +110,7 @@ package final class S3ObjectStore: ObjectStore {
         } else {
             failure = error(.unavailable, key, "the store holds other bytes than were sent")
         }
-        // This request created the object, which would refuse the next attempt.
+        // This request created the object, whose existence would make the next attempt fail.
         if condition == .ifAbsent { _ = await deleteObject(key) }
         throw failure
     }
@@ -117,7 +119,8 @@ package final class S3ObjectStore: ObjectStore {
         hashers[hashCount.add(1, ordering: .relaxed).oldValue % hashers.count]
     }
 
-    /// By the cheapest evidence there is: a 200 alone may come from a store that checks nothing.
+    /// Verifies an upload by the cheapest available evidence, since a 200 alone may come from a
+    /// store that checks nothing.
     private func hasReceived(
         _ body: ByteSlice,
         checksum: String,
@@ -127,7 +130,8 @@ package final class S3ObjectStore: ObjectStore {
         let confirmed = headers["x-amz-checksum-crc32c"]
         confirmsChecksums.store(confirmed != nil, ordering: .relaxed)
         if let confirmed { return confirmed == checksum }
-        // Another ETag proves no damage: that of an encrypted object is not its MD5.
+        // A different ETag does not prove damage, because an encrypted object's ETag is not its
+        // MD5.
         let md5 = await nextHasher().run { HashFunction.md5(body)?.hexadecimal }
         if let md5, headers["etag"]?.lowercased().filter({ $0 != "\"" }) == md5 { return true }
         do throws(ObjectStoreError) {
@@ -232,7 +236,8 @@ package final class S3ObjectStore: ObjectStore {
         }.get()
     }
 
-    /// Gives up when a whole round fails: then the store is at fault, and not a key.
+    /// Deletes keys one by one, and gives up when a whole round fails, since then the store is at
+    /// fault, not a key.
     private func deleteSingly(_ keys: [String]) async throws(ObjectStoreError) -> [ObjectStoreError]
     {
         var failures: [ObjectStoreError] = []

@@ -4,7 +4,7 @@ import ServerDefaults
 
 /// The limits on a node's connections: its settings, or the dynamic values that override them.
 struct AcceptLimits {
-    /// Of the image that they were read from.
+    /// The version of the metadata image from which the limits were read.
     let version: UInt64
     let connections: Int
     private(set) var perAddress: AddressLimits

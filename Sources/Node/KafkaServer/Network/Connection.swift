@@ -19,18 +19,18 @@ actor Connection: LoopActor, ResponseOwner {
     private let client: ClientConnection
     private let frames: FrameReader
     private let cache = ConnectionCache()
-    /// Made by the first request that finds a quota in the cluster.
+    /// Created by the first request that arrives while the cluster has a quota.
     private var throttle: ConnectionThrottle?
 
     /// Responses not yet handed to the writer, in request order.
     private var slots: [PendingResponse] = []
     private var firstSlot = 0
-    /// That of the latest request which has left its slot; the next request reuses it.
+    /// The ``PendingResponse`` of the last finished request, which the next request reuses.
     private var spareResponse: PendingResponse?
     private var inFlightBytes = 0
     /// The API of the requests in progress.
     private var activeAPI: Int16 = -1
-    /// The latest request, by which a stalled reader is named.
+    /// The latest request, which identifies a stalled client in the log.
     private var lastOrigin: RequestSummary?
     private var output: OutputQueue
     private var traffic: ConnectionTraffic
@@ -38,28 +38,30 @@ actor Connection: LoopActor, ResponseOwner {
     private var isEnding = false
     private static let requestsPerTurn = 16
     private var waitingWriter: UnsafeContinuation<Void, Never>?
-    /// With the API of the request that is read and waits for its turn, if there is one.
+    /// The paused reader, with the API of the request that it has read but not started, if any.
     private var waitingReader: (continuation: UnsafeContinuation<Void, Never>, api: Int16?)?
     private var stallTimer: LoopTimer?
-    /// How often the timer has found the writer in the same chunk.
+    /// The number of stall checks that found the writer on the same chunk.
     private var stalledChecks = 0
-    /// How often it has found the writer in the same responses.
+    /// The number of stall checks that found the writer on the same responses.
     private var slowChecks = 0
-    /// How often in a row it has found the same large requests waiting while memory is exhausted.
+    /// The number of consecutive stall checks that found the same large requests waiting while
+    /// memory was exhausted.
     private var exhaustedChecks = 0
-    /// The length of the request that is read and waits for its turn.
+    /// The length of the request that has been read but not started.
     private var waitingBytes = 0
 
-    /// Checks come once a second, so a stall has lasted two seconds at least.
+    /// Checks run once per second, so a stall has lasted at least two seconds.
     private static let checksOfAStall = 3
-    /// A reader that is slow but not stalled keeps its share of a full pool for ten seconds at least.
+    /// A client that reads slowly but has not stalled keeps its share of a full pool for at least
+    /// ten seconds.
     private static let checksOfASlowWrite = 11
     /// A request up to this length starts even while the node's memory is exhausted.
     private static let smallRequestBytes = 1 << 10
-    /// Requests of this size may not wait for long while it is.
+    /// Requests of at least this size must not wait for long while memory is exhausted.
     private static let largeRequestBytes = 64 << 10
-    /// While memory for responses is short: the unsent bytes at which no request is started, and the
-    /// largest response that is never refused.
+    /// Applies while response memory is short: no request starts at this many unsent bytes, and a
+    /// response up to this size is never refused.
     private static let smallOutputBytes = 64 << 10
 
     init(
@@ -113,15 +115,16 @@ actor Connection: LoopActor, ResponseOwner {
                 if !hasCapacity || router.budget.isExhausted { await waitForCapacity() }
                 if burst.poll != loop.pollCount { burst = (loop.pollCount, 0) }
                 burst.requests += 1
-                // However fast requests come, the others on the loop and its timers have their turn.
+                // Yield, so that a fast client cannot starve the loop's other connections and
+                // timers.
                 if burst.requests >= Self.requestsPerTurn { await loop.sleep(nanoseconds: 0) }
             }
         } catch {
-            // Where this side has closed the socket, the reason is logged already.
+            // If the broker closed the socket, it has already logged the reason.
             if !isEnding { client.reportBadInput("\(error)") }
         }
         isEnding = true
-        // Requests that came are answered all the same, but without waiting for what may come.
+        // Requests that were received still get responses, but stop waiting for further events.
         client.end()
         resumeWriter()
         await writer.value
@@ -133,7 +136,7 @@ actor Connection: LoopActor, ResponseOwner {
     func close() {
         isEnding = true
         socket.close()
-        // It may wait for space in the WAL, or for the end of a request, instead of the next.
+        // The reader may be waiting for WAL space or for a request to end, rather than reading.
         client.end()
         resumeReader()
     }
@@ -207,7 +210,8 @@ actor Connection: LoopActor, ResponseOwner {
 
     /// Re-authenticates once all earlier responses are sent; false if the connection must be closed.
     private func renew(_ session: SaslSession, from handshake: ByteSlice) async -> Bool {
-        // The handshake is not counted as memory, so one that the login would refuse does not wait.
+        // The handshake is not charged to the budget, so an oversized one is refused without
+        // waiting.
         let waits = handshake.count <= SaslLogin.maxSmallFrameBytes
         if waits { await pauseReader(while: firstSlot < slots.count || output.bytes > 0) }
         return isEnding ? false : await session.authenticate(from: handshake)
@@ -259,13 +263,14 @@ actor Connection: LoopActor, ResponseOwner {
         if output.isCharged { watchForStall(after: response) }
         if !output.isEmpty || isEnding { resumeWriter() }
         resumeReader()
-        // Last, because it may end that request and so come here again.
+        // This comes last, because it may end that request and so re-enter this method.
         if firstSlot < slots.count { slots[firstSlot].becomeFirst() }
     }
 
-    /// Counts a response, or withdraws a large one for which there is no memory.
+    /// Charges a response to the budget, or drops a large one for which there is no memory.
     ///
-    /// Its request cannot wait for memory as a fetch does: the size shows only once it has had its effect.
+    /// Unlike a fetch, such a request cannot wait for memory: the response's size is known only
+    /// after the request has taken effect.
     private func admit(_ response: PendingResponse) {
         guard case .response(let rope) = response.outcome else { return }
         let uncounted = rope.count - response.recordBytes
@@ -298,9 +303,10 @@ actor Connection: LoopActor, ResponseOwner {
             && hasCapacity
     }
 
-    /// Many connections may have completed a request at once, and decoding multiplies each.
+    /// Whether decoding must wait for memory.
     ///
-    /// A produce is mostly records, which stay where they are.
+    /// Many connections may receive a whole request at once, and decoding multiplies the size of
+    /// each. A produce is exempt, because it is mostly records, which are not copied.
     private func mustWaitToDecode(_ frame: ByteSlice, _ api: Int16) -> Bool {
         frame.count > Self.smallRequestBytes && api != APIKey.produce.rawValue
             && router.budget.isExhausted
@@ -339,8 +345,10 @@ actor Connection: LoopActor, ResponseOwner {
 
     // MARK: Stalls
 
-    /// Whether much memory depends on a request that can wait as long as its client likes, as a
-    /// JoinGroup does; writes end by themselves.
+    /// Whether much memory is held behind a request that can wait as long as its client likes, such
+    /// as JoinGroup.
+    ///
+    /// Pipelined writes do not count, because they end without the client's help.
     private var holdsLargeRequests: Bool {
         !RequestRouter.isPipelined(activeAPI) && firstSlot < slots.count
             && inFlightBytes + waitingBytes >= Self.largeRequestBytes
@@ -390,17 +398,18 @@ actor Connection: LoopActor, ResponseOwner {
         // The reader may wait for the very memory that the requests in progress hold.
         client.end()
         socket.abort()
-        // At once, so that the next check on this loop does not close more than is needed.
+        // Free the memory at once, so that the next check on this loop closes no more connections
+        // than needed.
         dropOutput()
     }
 
     // MARK: Responses
 
-    /// Nothing more is in progress that could share a write: a short response need not wait for
-    /// the writer's turn.
+    /// Writes a short response without waiting for the writer task, when no other request could
+    /// share the write.
     private func writeNow() {
         guard waitingWriter != nil, !output.isEmpty else { return }
-        // A fast reader's socket takes megabytes in one call, while the loop serves nobody else.
+        // A fast client's socket accepts megabytes in one call, which would block the loop.
         guard output.queued.count <= OutputQueue.chunkBytes else { return }
         let written = socket.writeNow(output.queued)
         router.traffic.sent.increment(by: written)
@@ -438,7 +447,7 @@ actor Connection: LoopActor, ResponseOwner {
         }
     }
 
-    /// The socket is closed: no response can leave any more.
+    /// Discards all responses, because the socket is closed.
     private func dropOutput() {
         isEnding = true
         output.discard()
@@ -446,7 +455,8 @@ actor Connection: LoopActor, ResponseOwner {
         resumeReader()
     }
 
-    /// The writer runs after what else is ready this turn, so that one write takes many responses.
+    /// Resumes the writer after the other work of this turn, so that one write carries many
+    /// responses.
     private func resumeWriter() {
         guard let waiting = waitingWriter else { return }
         waitingWriter = nil

@@ -21,9 +21,10 @@ package actor SocketServer: LoopActor {
     private let refusals: Counter
     private let perAddress: ConnectionsPerAddress
     private var listeners: [BoundListener] = []
-    /// By the number of their arrival, so that their order is not a dictionary's.
+    /// Keyed by arrival number, so that they can be visited in a deterministic order.
     private var connections: [Int: (connection: Connection, client: ClientConnection)] = [:]
-    /// Connections that were accepted and have not ended, also before their loop has taken them over.
+    /// The number of accepted connections that have not ended, including those not yet handed to a
+    /// loop.
     private var openCount = 0
     private var lastNumber = 0
 
@@ -51,7 +52,7 @@ package actor SocketServer: LoopActor {
         perAddress = ConnectionsPerAddress(quotas: router.quotas, refusals: refusals)
     }
 
-    /// Starts to accept connections of listeners that take them.
+    /// Starts accepting connections on the listeners.
     package func start(_ listeners: [BoundListener]) {
         self.listeners = listeners
         for listener in listeners {
@@ -60,7 +61,7 @@ package actor SocketServer: LoopActor {
         sweepIdle()
     }
 
-    /// Stops listening and closes what is open.
+    /// Stops listening and closes all open connections.
     package func stop() async {
         for listener in listeners { listener.socket.close() }
         listeners = []
@@ -170,7 +171,7 @@ package actor SocketServer: LoopActor {
         connectionCount.set(connections.count)
     }
 
-    /// Closes connections that have been silent for too long.
+    /// Closes connections that have been idle for too long.
     private func sweepIdle() {
         guard settings.options.maxIdleMilliseconds >= 0 else { return }
         _ = loop.schedule(after: Self.sweepNanoseconds) { [weak self] in
@@ -190,7 +191,7 @@ package actor SocketServer: LoopActor {
     }
 }
 
-/// Takes an accepted connection over to the loop it will live on.
+/// Sets up an accepted connection on the loop that will serve it.
 private actor ConnectionSetup: LoopActor {
     nonisolated let loop: EventLoop
 
@@ -204,7 +205,7 @@ private actor ConnectionSetup: LoopActor {
         self.addressLimits = addressLimits
     }
 
-    /// The socket is closed, and no longer counts against its address.
+    /// Stops counting the closed socket against its address.
     func release() {
         if let client = counted.take() { perAddress.remove(client) }
     }

@@ -43,7 +43,7 @@ package struct AclResource: Sendable {
     }
 }
 
-/// The error for an operation that is not allowed; it says nothing of whether the resource exists.
+/// The error for an operation that is not allowed; it does not reveal whether the resource exists.
 package struct Denial: Sendable {
     let operation: AclOperation
     let type: ResourceType
@@ -77,9 +77,11 @@ package struct Access: Sendable {
         let client: ClientIdentity
         let api: APIKey
         let permissions: Permissions
-        /// The resource that was checked last: a connection's requests mostly name the same.
+        /// The last resource that was checked, since a connection's requests mostly name the same
+        /// one.
         private let last = Mutex<(resource: AclResource, operations: AclOperations)?>(nil)
-        /// As long as a topic's name; a longer one is not kept, as no budget counts it.
+        /// The maximum length of a topic name; a longer name is not cached, because no budget
+        /// counts it.
         private static let longestKeptName = 249
 
         init(
@@ -138,12 +140,13 @@ package struct Access: Sendable {
         subject?.api == api && subject?.client == client
     }
 
-    /// Whether both are copies of one, and so decide alike.
+    /// Whether both are copies of the same value, and so make the same decisions.
     package func isSame(as other: Access) -> Bool { subject === other.subject }
 
     // MARK: Checks
 
-    /// For what the client did not ask for by name, or could be allowed in another way.
+    /// Checks without auditing, for a resource that the client did not name, or could be allowed in
+    /// another way.
     package func allows(_ operation: AclOperation, on resource: AclResource) -> Bool {
         operations(on: resource).contains(operation)
     }
@@ -165,7 +168,7 @@ package struct Access: Sendable {
         return Denial(operation: operation, type: resource.type)
     }
 
-    /// The name to authorize a topic id by; an id never gets another name.
+    /// The name under which to authorize a topic id; an id's name never changes.
     package func topicName(of id: KafkaUUID) -> String? {
         subject?.control.authorizer.published.read { $0.topicNames[id] }
     }
@@ -224,7 +227,8 @@ package struct Access: Sendable {
 extension Access: TopicVisibility {
     package func isVisible(_ topic: String) -> Bool { allows(.describe, on: .topic(topic)) }
 
-    /// The same for every client, or members that share a pattern would rebalance in turns.
+    /// The revision of the ACLs, which is the same for every client; otherwise members that share a
+    /// pattern would rebalance in turn.
     package var revision: Int {
         switch subject?.permissions {
         case .byAcls(let acls, _, _): acls.revision

@@ -2,7 +2,7 @@
 package struct AdministrativeChange: Hashable {
     /// Such as `topic:orders`.
     let resource: String
-    /// Never a secret.
+    /// A description, which never contains a secret.
     let detail: String
     /// The item's error code in the response.
     let code: Int16

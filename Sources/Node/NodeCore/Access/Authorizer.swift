@@ -7,7 +7,7 @@ import Platform
 
 /// Decides what clients may do, from the metadata that this node has committed.
 ///
-/// The node's own settings can add to the cluster's policy, and never take from it.
+/// The node's own settings can tighten the cluster's policy, but never relax it.
 package struct Authorizer: Sendable {
     package let own: NodePolicy
     package let published: PublishedImage
@@ -38,7 +38,7 @@ package struct Authorizer: Sendable {
         }
     }
 
-    /// The same for a client of another node, which must not depend on who happens to lead.
+    /// The permissions of another node's client, which must not depend on which node leads.
     package func permissions(of client: ForwardedClient) -> Permissions {
         published.read { image in
             let cluster = image.policies.cluster
@@ -68,14 +68,14 @@ package struct Authorizer: Sendable {
         if principal.type == "User", image.users.isBootstrapUser(principal.name) {
             return .everything
         }
-        // Topics may be restored already, and the denies that protect them not yet.
+        // A restore may have created topics, but not yet the deny ACLs that protect them.
         if image.restore?.stage == .metadata { return .nothing }
         let withoutAcls = isExempt(\.allowsEveryone) ? AclOperations.every : AclOperations()
         return .byAcls(image.acls, client, withoutAcls: withoutAcls)
     }
 }
 
-/// What one client may do.
+/// The permissions of one client.
 package enum Permissions: Sendable {
     case everything
     case nothing

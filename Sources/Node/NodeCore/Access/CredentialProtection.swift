@@ -1,6 +1,6 @@
 import ClusterMetadata
 
-/// Closes the files that can hold credentials to other users of the machine.
+/// Makes the files that can hold credentials inaccessible to other users of the machine.
 package protocol CredentialProtection: Sendable {
     /// Called on an event loop, and often: only the first call may do any work.
     func protect()

@@ -19,7 +19,8 @@ package struct StoredUsers: CredentialSource {
 
     /// The directory id of the first broker: random, replicated, and shown only after a login.
     ///
-    /// A key derived from a credential would let strangers test passwords against a decoy's salt.
+    /// A key derived from a credential would let unauthenticated clients test passwords against a
+    /// decoy's salt.
     package var decoyKey: [UInt8] {
         let id = published.read { $0.brokers.first?.registration.directoryID } ?? .zero
         return Array(id.description.utf8)

@@ -3,15 +3,15 @@ import ClusterMetadata
 import Cryptography
 import Security
 
-/// The stored keys of a cluster's users, as it gives them to a link.
+/// The stored keys of a cluster's users, as the cluster sends them to a link.
 ///
-/// They travel under ``PrivateTag/userKeys``. The request has the ``digest`` of the keys that the link
-/// knows, or nothing, so that they are sent and audited only after a change.
+/// They are sent under ``PrivateTag/userKeys``. The request has the ``digest`` of the keys that the
+/// link knows, or nothing, so that they are sent and audited only after a change.
 package struct UserKeys: Sendable, Equatable {
     package enum Response: Sendable, Equatable, BinaryCodable {
         case keys(UserKeys)
         case unchanged
-        /// With a clause that says why.
+        /// The keys are withheld, for the given reason.
         case withheld(String)
 
         package static let layout = Layout<Self>(cases: [
@@ -26,7 +26,8 @@ package struct UserKeys: Sendable, Equatable {
     }
 
     package let administrators: UserAdministrators
-    /// A recovery point may be without users, so a restored cluster can lack some undeleted.
+    /// Whether the cluster was restored; a recovery point may have no users, so users can be
+    /// missing without having been deleted.
     package let isRestored: Bool
     /// Only records of the kind ``SecurityRecord/credential(user:_:)``.
     package let credentials: [SecurityRecord]
@@ -43,8 +44,8 @@ package struct UserKeys: Sendable, Equatable {
 
     package var digest: ByteSlice { ByteSlice(HashFunction.sha256.hash(Response.keys(self).bytes)) }
 
-    /// Whether keys may cross a connection with this peer: whoever reads them can guess passwords
-    /// offline, and whoever forges them can log in.
+    /// Whether keys may be sent over a connection to this peer: an eavesdropper could guess
+    /// passwords offline, and a forger could log in.
     package static func mayTravel(to host: String, usesTLS: Bool) -> Bool {
         if usesTLS || host == "localhost" { return true }
         guard let address = ClientIdentity.host(ofAddress: host) else { return false }
@@ -52,9 +53,9 @@ package struct UserKeys: Sendable, Equatable {
     }
 }
 
-/// Who may create users on a cluster, beside those who were chosen for it.
+/// Which clients may create users on a cluster, besides its designated administrators.
 package struct UserAdministrators: Sendable, Equatable {
-    /// Where a client may do so without a login; the numbers travel.
+    /// Where a client may create users without a login; the numbers are on the wire.
     package enum Anonymous: UInt8, Sendable, BinaryCodable {
         case nowhere = 0
         case onSomeListeners = 1
@@ -69,7 +70,7 @@ package struct UserAdministrators: Sendable, Equatable {
         self.includesEveryUser = includesEveryUser
     }
 
-    /// Why the users of that source would be a way past this cluster's protections, if so.
+    /// The reason why that source's users would bypass this cluster's protections, if they would.
     package func obstacle(toUsersOf source: Self) -> String? {
         if source.anonymous.rawValue > anonymous.rawValue {
             return "clients without a login may create users on the source"

@@ -3,25 +3,25 @@ import Synchronization
 
 /// A node's estimate of its cluster's time, and whether anything may expire by it.
 ///
-/// It runs on the monotonic clock, so a jump of the system clock never shows in it; only the
+/// It runs on the monotonic clock, so a jump of the system clock never affects it; only the
 /// ``ClockKeeper`` sets it. As a `Clock`, its wall time is ``now``.
 package final class ClusterClock: Clock {
     /// Milliseconds by which a node's system clock may differ from the majority's.
     package static let maxSkew: Int64 = 300_000
-    /// A system clock that is this close is used as it is.
+    /// A system clock within this many milliseconds of the trusted time is used directly.
     package static let precision: Int64 = 1_000
 
     private enum State {
         case starting
         case paused
-        /// While the system clock, less the monotonic one, stays in this range.
+        /// Data may expire while the system clock minus the monotonic clock stays in this range.
         case expiring(ClosedRange<Int64>)
     }
 
     package let system: any Clock
-    /// The trusted time less the monotonic clock, in milliseconds.
+    /// The trusted time minus the monotonic clock, in milliseconds.
     private let offset: Atomic<Int64>
-    /// What the reference is ahead of the trusted time, unless it has jumped.
+    /// How far the reference is ahead of the trusted time; 0 if it has jumped.
     private let lag = Atomic<Int64>(0)
     private let firstAge = Atomic(Int64.min)
     private let state = Mutex(State.starting)
@@ -33,7 +33,7 @@ package final class ClusterClock: Clock {
         offset = Atomic(system.wallMilliseconds - system.monotonicNanoseconds / 1_000_000)
     }
 
-    /// Goes by what the system clock shows now, for partitions that run without a node.
+    /// Trusts the current time of the system clock, for partitions that run without a node.
     package convenience init(trusting system: any Clock) {
         self.init(system)
         set(to: TrustedTime(reference: system.wallMilliseconds), systemClock: .isReference)
@@ -52,17 +52,18 @@ package final class ClusterClock: Clock {
         return abs(wall - trusted) <= Self.precision ? wall : trusted
     }
 
-    /// For due times: ``now`` without its slow catching up, which protects only from deletions.
+    /// The time for due times: ``now`` without the slow catching up, which only protects against
+    /// deletions.
     package var present: Int64 {
         let wall = system.wallMilliseconds
         let reference = uptime + offset.load(ordering: .relaxed) + lag.load(ordering: .relaxed)
         return abs(wall - reference) <= Self.precision ? wall : reference
     }
 
-    /// For the timestamps of records: the system clock's time, unless that is behind.
+    /// The time for record timestamps: the system clock's, unless that is behind.
     package var timestamp: Int64 { max(system.wallMilliseconds, now) }
 
-    /// True until the keeper has first looked at the clocks; a check should then be repeated soon.
+    /// True until the keeper has first compared the clocks; a check should then be repeated soon.
     package var isStarting: Bool {
         state.withLock { if case .starting = $0 { true } else { false } }
     }
@@ -76,10 +77,10 @@ package final class ClusterClock: Clock {
         return offsets.contains(system.wallMilliseconds - uptime)
     }
 
-    /// Whether what is older than `age` may expire; ask before reading ``now``.
+    /// Whether data older than `age` may expire; call it before reading ``now``.
     package func mayExpire(after age: Int64) -> Bool { mayExpire && measures(age) }
 
-    /// Whether a timestamp that seems so old cannot be from a clock that was far behind.
+    /// Whether a timestamp that seems `age` old cannot come from a clock that was far behind.
     package func measures(_ age: Int64) -> Bool {
         now - min(max(0, age), TrustedTime.range.upperBound) >= firstAge.load(ordering: .relaxed)
     }
@@ -97,7 +98,7 @@ package final class ClusterClock: Clock {
         case isReference
         /// The reference is the majority's clock.
         case isCompared
-        /// It is not known yet what the majority's clock shows.
+        /// The majority's clock is not known yet.
         case isUncompared
     }
 

@@ -1,27 +1,28 @@
 import Bytes
 
-/// The time that a node believes, and how it follows a reference clock that may be set wrong.
+/// The time that a node trusts, and how it follows a reference clock that may be set wrong.
 ///
 /// The reference is the system clock of a standalone node, and the majority's in a cluster. The
 /// trusted time advances with the monotonic clock. All times are in milliseconds.
 ///
 /// | the reference | the trusted time | expiry |
 /// |---|---|---|
-/// | moves ahead by up to an hour | catches up by a tenth of the running time | goes on |
-/// | moves back by up to an hour | follows | goes on |
-/// | moves further | stays | waits until it returns, or is accepted |
-/// | is over a day ahead at a start | follows | waits for a day of running time |
-/// | takes back what it gained at the last start or acceptance | follows | goes on |
+/// | moves ahead by up to an hour | catches up by a tenth of the running time | continues |
+/// | moves back by up to an hour | follows | continues |
+/// | moves further | stays | waits until the reference returns, or is accepted |
+/// | is over a day ahead at startup | follows | waits for a day of running time |
+/// | reverts what it gained at the last startup or acceptance | follows | continues |
 package struct TrustedTime: Sendable, Equatable {
     package static let tolerance: Int64 = 3_600_000
     static let day: Int64 = 86_400_000
-    /// A longer one is more likely a clock that was wrong before the stop, or is now.
+    /// A longer downtime more likely means that the clock was wrong before the stop, or is wrong
+    /// now.
     private static let longestDowntime = 30 * day
-    /// So that no sum overflows.
+    /// The range of valid times, within which no sum overflows.
     package static let range: ClosedRange<Int64> = -(1 << 56)...(1 << 56)
 
     package private(set) var time: Int64
-    /// What the reference showed at `time`.
+    /// The reference's reading at `time`.
     package private(set) var reference: Int64
     /// The last step of `time` that the monotonic clock has not confirmed.
     package private(set) var step: Int64 = 0
@@ -29,14 +30,15 @@ package struct TrustedTime: Sendable, Equatable {
     package private(set) var wait: Int64 = 0
     /// Earlier timestamps may be from a clock that was far behind, so all ages count from here.
     package private(set) var agesFrom = range.lowerBound
-    /// The operator's last acceptance; each counts once.
+    /// The time that the operator last accepted; each acceptance is applied once.
     package private(set) var acceptance: Int64 = 0
     /// Whether `time` lacks a downtime that the reference could not measure.
     private var lacksDowntime = false
 
-    /// For a node without a record, whose data may show when it was last in use.
+    /// Creates the time of a node without a stored one; `lastUse` is when its data was last in use,
+    /// if known.
     ///
-    /// That time is never trusted: it can only make expiry wait.
+    /// That time is never trusted: it can only delay expiry.
     package init(reference: Int64, lastUse: Int64? = nil) {
         (time, self.reference) = (reference, reference)
         guard let lastUse, lastUse >= 0, lastUse < reference - Self.day else { return }
@@ -47,7 +49,7 @@ package struct TrustedTime: Sendable, Equatable {
     package var isSettled: Bool { !hasJumped && wait == 0 }
     private var isReferenceBehind: Bool { reference < time - Self.tolerance }
 
-    /// The first reading after a start.
+    /// Applies the first reading after startup.
     package mutating func resume(at reading: Int64) {
         let downtime = reading - reference
         if hasJumped, isCorrection(reading) {
@@ -62,7 +64,7 @@ package struct TrustedTime: Sendable, Equatable {
         follow(reading, byAtMost: 0)
     }
 
-    /// A reading after `elapsed` of running time.
+    /// Applies a reading after `elapsed` of running time.
     package mutating func advance(by elapsed: Int64, to reading: Int64) {
         time += elapsed
         reference += elapsed
@@ -74,7 +76,7 @@ package struct TrustedTime: Sendable, Equatable {
         if wait > elapsed { wait -= elapsed } else { endWait() }
     }
 
-    /// Takes the reference for right if `stated`, the operator's time, agrees with it.
+    /// Accepts the reference as correct if `stated`, the operator's time, agrees with it.
     ///
     /// - Returns: False if it is a new acceptance that does not agree.
     package mutating func accept(_ stated: Int64) -> Bool {
@@ -89,7 +91,7 @@ package struct TrustedTime: Sendable, Equatable {
         return true
     }
 
-    /// Takes the state of a node that has seen more of the same reference.
+    /// Adopts the state of a node that has observed the same reference for longer.
     package mutating func adopt(_ other: TrustedTime) {
         let own = agesFrom
         self = other

@@ -2,21 +2,22 @@ import ClusterMetadata
 import KafkaMessages
 import Platform
 
-/// The node's place on disk, and the file that says whose it is.
+/// The node's directory on disk, and the file that identifies its owner.
 ///
-/// A directory of another node or of a later format is refused; see ``DirectoryProperties``. Once it
-/// is marked as registered, a directory without a log of the metadata has lost it.
+/// A directory of another node or of a later format is refused; see ``DirectoryProperties``. If a
+/// directory is marked as registered but has no metadata log, that log was lost.
 ///
-/// The directory id is drawn when the directory is made. Whoever keeps the cluster's members
-/// registers a node id together with it and refuses the node id with any other: what came back is
-/// then an empty disk, which has forgotten how its replicas voted and what they acknowledged.
+/// The directory id is drawn when the directory is created. The cluster registers a node id
+/// together with its directory id, and refuses that node id with any other. Such a node has an
+/// empty disk, which has lost its replicas' votes and acknowledged entries.
 package struct DataDirectory {
     private static let lockName = DirectoryLayout.lockName
     private static let metaName = DirectoryLayout.propertiesName
 
-    /// As they were when it was opened.
+    /// The properties when the directory was opened.
     package let properties: DirectoryProperties
-    /// It was made by this call, so nothing it does not hold was ever promised by it.
+    /// Whether this call created the directory, so that it cannot have lost a vote or an
+    /// acknowledgement.
     package let isNew: Bool
     /// Keeps other processes out for as long as it is held.
     package let lock: any AnyObject & Sendable
@@ -24,7 +25,7 @@ package struct DataDirectory {
     package var clusterID: String { properties.clusterID }
     package var directoryID: KafkaUUID { properties.directoryID }
 
-    /// Takes the directory, making it if it does not exist.
+    /// Locks and opens the directory, and creates it if it does not exist.
     package static func open(
         _ path: String,
         nodeID: Int32,
@@ -64,7 +65,7 @@ package struct DataDirectory {
                 "the data directory \(path) belongs to node \(known.nodeID), not to node \(nodeID)"
             )
         }
-        // Made before directories had ids.
+        // The directory predates directory ids.
         if known.directoryID == .zero {
             known.directoryID = newID()
             try known.write(files)
@@ -91,7 +92,7 @@ package struct DataDirectory {
         self.lock = lock
     }
 
-    /// Makes the directory if need be, and keeps other processes out while the result is held.
+    /// Creates the directory if needed, and keeps other processes out while the result is held.
     package static func lock(_ path: String, _ files: FileSystem) throws -> any AnyObject & Sendable
     {
         try files.createDirectory(path)
@@ -113,12 +114,13 @@ package struct DataDirectory {
         throw .featureLevel(finalized: finalized, node: properties.nodeID, supports: supported)
     }
 
-    /// Apache Kafka names its own file of the directory alike, with the same keys.
+    /// Refuses a data directory of Apache Kafka, whose `meta.properties` has the same name and
+    /// keys.
     package static func expectNoneOfKafkas(_ path: String, _ files: FileSystem) throws {
         let names = [
             "__cluster_metadata-0", "bootstrap.checkpoint", "recovery-point-offset-checkpoint",
         ]
-        // One in which this program has begun beside them is its own.
+        // A directory in which this program has already written a WAL is its own.
         guard names.contains(where: { files.exists(path + "/" + $0) }),
             try !holdsAnything(path + "/wal", files)
         else { return }
@@ -128,7 +130,8 @@ package struct DataDirectory {
         )
     }
 
-    /// Directories may be there, for they may be disks of their own.
+    /// Refuses a directory with data; empty subdirectories are allowed, because they may be mount
+    /// points.
     private static func expectEmpty(_ path: String, _ files: FileSystem) throws {
         for (name, content) in [("topics", "topics"), ("wal", "a write-ahead log")]
         where try holdsAnything(path + "/" + name, files) {
@@ -146,8 +149,8 @@ package struct DataDirectory {
         return try files.list(path).contains { $0 != "lost+found" && !TopicsVolume.isMarker($0) }
     }
 
-    /// A process that was killed may have left names that are not durable; from now on something is
-    /// acknowledged that depends on them.
+    /// Syncs names that a killed process may have left non-durable, since acknowledgements will
+    /// depend on them.
     private static func makeNamesDurable(_ path: String, _ files: FileSystem) throws(FileError) {
         try files.syncName(of: path)
         try files.syncDirectory(path)
@@ -172,7 +175,7 @@ package struct DataDirectoryError: Error, CustomStringConvertible {
 }
 
 private final class HeldLock: @unchecked Sendable {
-    // Unchecked: only ever held and let go.
+    // Unchecked: the file is only held and released.
     private let file: AnyObject
     init(_ file: AnyObject) { self.file = file }
 }

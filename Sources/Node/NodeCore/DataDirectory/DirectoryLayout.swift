@@ -9,7 +9,7 @@ package enum DirectoryLayout {
     /// Exists while a repair replaces files; no node starts then.
     package static let repairJournalName = "repair-journal"
 
-    /// Only a hint, which a node does without if it is damaged.
+    /// Only a hint; a node ignores it if it is damaged.
     package static let scrubProgressName = "scrub-progress"
 
     /// The node's ``TrustedTime``.

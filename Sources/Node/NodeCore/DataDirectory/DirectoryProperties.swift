@@ -31,7 +31,7 @@ package struct DirectoryProperties: Sendable, Equatable {
     private static let checksumKey = "checksum="
     private static let maxBytes = 64 << 10
 
-    /// Of the file.
+    /// The path of the file.
     let path: String
     package let clusterID: String
     package var clusterUUID: KafkaUUID?
@@ -39,11 +39,12 @@ package struct DirectoryProperties: Sendable, Equatable {
     package var directoryID: KafkaUUID
     /// The directory id when `topics` was marked; `recover` may have changed that id since.
     package var topicsID: KafkaUUID?
-    /// The cluster has taken the node in with this directory, which has a log since.
+    /// Whether the cluster has registered the node with this directory, which has had a log since
+    /// then.
     package var isRegistered: Bool
     package var featureLevel: FeatureLevel
     package var recovery: Recovery?
-    /// Whether the file had one when it was read; it is always written.
+    /// Whether the file had a checksum when it was read; one is always written.
     package var hasChecksum: Bool
 
     package init(
@@ -64,7 +65,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         self.hasChecksum = hasChecksum
     }
 
-    /// As a standalone node draws one; a cluster has its name there.
+    /// Whether the cluster id is random, as a standalone node's is; a cluster uses its name.
     package var hasRandomClusterID: Bool { KafkaUUID(clusterID)?.description == clusterID }
 
     /// Replaces the file; returns once that is durable.
@@ -97,7 +98,8 @@ package struct DirectoryProperties: Sendable, Equatable {
         try done.get()
     }
 
-    /// Reads the file and changes nothing; the directory id is zero if the file predates those.
+    /// Reads the file and changes nothing; the directory id is zero if the file predates directory
+    /// ids.
     ///
     /// - Throws: `FileError`, or ``DataDirectoryError`` if it is damaged or of a later version.
     static func read(_ path: String, _ files: FileSystem) throws -> DirectoryProperties {
@@ -140,7 +142,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         return properties
     }
 
-    /// The same, but `nil` for a file that is missing or damaged.
+    /// Like ``read(_:_:)``, but `nil` for a file that is missing or damaged.
     package static func readUnlessDamaged(
         _ path: String,
         _ files: FileSystem
@@ -148,7 +150,8 @@ package struct DirectoryProperties: Sendable, Equatable {
         do {
             return try read(path, files)
         } catch let error as DataDirectoryError {
-            // A checksum vouches for a version that this program does not know.
+            // With a correct checksum the file is not damaged, but of a version that this program
+            // does not know.
             guard (try? entries(path, files))?.hasChecksum != true else { throw error }
             return nil
         } catch let error as FileError
@@ -182,9 +185,10 @@ package struct DirectoryProperties: Sendable, Equatable {
         return (entries, hasChecksum)
     }
 
-    /// What to do about a file that is missing or damaged.
+    /// The remedy for a missing or damaged file.
     ///
-    /// It holds no vote and no record, so unlike the rest of a directory an older copy is safe.
+    /// The file holds no vote and no record, so unlike the rest of a directory an older copy is
+    /// safe.
     static let remedy = """
         Put back a copy of that file alone. Without one, run `chronik-server repair` on a standalone \
         node; in a cluster, have the cluster replace the node, and start it with an empty directory

@@ -1,7 +1,7 @@
 import KafkaProtocol
 
 extension TopicPartition {
-    /// By the name of its directory, the topic's and its number.
+    /// Parses the name of a partition's directory, `<topic>-<partition>`.
     package init?(directory name: String) {
         guard let dash = name.lastIndex(of: "-"), dash != name.startIndex,
             let number = Int32(name[name.index(after: dash)...]), number >= 0,

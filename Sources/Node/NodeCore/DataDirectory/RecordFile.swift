@@ -3,8 +3,8 @@ import Platform
 
 /// A file with one small record; every method blocks.
 ///
-/// It has two copies, each behind its length and CRC-32C. They are overwritten in place, one after
-/// the other, so that neither a full disk, a torn write nor one bad sector loses the record.
+/// It has two copies, each preceded by its length and CRC-32C. They are overwritten in place, one
+/// after the other, so that neither a full disk, a torn write nor one bad sector loses the record.
 package struct RecordFile: Sendable {
     package let path: String
     private let slotBytes: Int
@@ -35,7 +35,7 @@ package struct RecordFile: Sendable {
             return try files.replaceAtomically(path, with: ByteSlice(padded + padded))
         }
         let file = try files.open(path, .readWrite)
-        // The only intact copy goes last.
+        // If only one copy is intact, it is overwritten last.
         for offset in first == nil ? [0, slotBytes] : [slotBytes, 0] {
             try slot.withUnsafeBytes { (bytes) throws(FileError) in
                 try file.write(bytes, at: offset)
@@ -57,7 +57,7 @@ package struct RecordFile: Sendable {
 
     private static func record(in slot: ByteSlice) -> ByteSlice? {
         var reader = ByteReader(slot)
-        // Zeros would pass for an empty record.
+        // Zeros would look like a valid empty record.
         guard let length = try? reader.readUInt32(), length > 0,
             let checksum = try? reader.readUInt32(), let body = try? reader.readSlice(Int(length)),
             checksum == body.withUnsafeBytes({ CRC32C.checksum($0) })

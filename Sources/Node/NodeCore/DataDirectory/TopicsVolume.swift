@@ -1,11 +1,12 @@
 import KafkaMessages
 import Platform
 
-/// The directory `topics`, which may be a volume of its own, and the marker that says whose it is.
+/// The directory `topics`, which may be a separate volume, and the marker that identifies its
+/// owner.
 ///
-/// Another node's volume would have its partitions deleted as moved away, and another cluster's would
-/// pass its metadata off as a snapshot. The marker is an empty file, `<directory id>.volume`, so it has
-/// no bytes that could be damaged. Every method blocks.
+/// On another node's volume, the partitions would be deleted as if they had moved away. On another
+/// cluster's, the metadata would be mistaken for a snapshot. The marker is an empty file,
+/// `<directory id>.volume`, so it has no bytes that could be damaged. Every method blocks.
 package struct TopicsVolume {
     private static let suffix = ".volume"
 
@@ -25,12 +26,12 @@ package struct TopicsVolume {
 
     private func marker(of owner: KafkaUUID) -> String { "\(path)/\(owner)\(Self.suffix)" }
 
-    /// Several only if one volume was copied into another.
+    /// The ids in the markers; there are several only if one volume was copied into another.
     package func owners() throws(FileError) -> [KafkaUUID] {
         files.exists(path) ? try files.list(path).sorted().compactMap(Self.owner) : []
     }
 
-    /// Refuses a volume with another's marker; an empty one is anybody's.
+    /// Refuses a volume with another node's marker; any node may use an empty volume.
     package func checkOwner(_ properties: DirectoryProperties) throws {
         let own = properties.topicsID ?? properties.directoryID
         guard let other = try owners().first(where: { $0 != own }),

@@ -1,9 +1,9 @@
 import Synchronization
 
-/// Counts what has arrived of requests that are not whole yet, and limits it.
+/// Counts and limits the received bytes of incomplete requests.
 ///
-/// At the limit only one request goes on, that with the least to come: connections that hold a part
-/// each never wait for one another. One that stalls meanwhile is closed by its reader.
+/// At the limit only one request continues, the one with the fewest bytes to come, so connections
+/// with partial requests never deadlock. If that request stalls, its reader closes the connection.
 package final class ArrivalPool: Sendable {
     private struct Waiting {
         let arrival: ObjectIdentifier
@@ -13,9 +13,9 @@ package final class ArrivalPool: Sendable {
 
     private struct Arrivals {
         var bytes = 0
-        /// The lengths of the requests that got their whole block before they arrived.
+        /// The total length of the requests whose whole block was allocated before they arrived.
         var reserved = 0
-        /// Who may go on although the account is full.
+        /// The request that may continue although the pool is full.
         var privileged: ObjectIdentifier?
         var waiting: [Waiting] = []
     }
@@ -25,12 +25,12 @@ package final class ArrivalPool: Sendable {
 
     init(limit: Int) { self.limit = limit }
 
-    /// A large request on its way in, confined to the loop of its connection.
+    /// A large request that is being received, confined to the loop of its connection.
     package final class Arrival {
         package let length: Int
         package fileprivate(set) var bytes = 0
         fileprivate var reserved = 0
-        /// It goes on although there is no room.
+        /// Whether the request continues although the pool is full.
         fileprivate(set) var isPrivileged = false
 
         package init(length: Int) { self.length = length }
@@ -38,10 +38,11 @@ package final class ArrivalPool: Sendable {
 
     private static let leastRead = 64 << 10
 
-    /// How large a block to allocate for a request at first; it grows as more arrives.
+    /// The size of a request's first block, which grows as more arrives.
     ///
-    /// The whole length spares a copy, and untouched pages cost no memory. They do count against a
-    /// limit on the address space, so only requests within the pool's limit, or one alone, get it.
+    /// Allocating the whole length avoids a copy, and untouched pages cost no memory. But they
+    /// count against an address-space limit, so only requests within the pool's limit, or a single
+    /// request, get their whole length.
     package func firstCapacity(for arrival: Arrival) -> Int {
         let length = arrival.length
         guard length > Self.leastRead else { return length }
@@ -57,7 +58,7 @@ package final class ArrivalPool: Sendable {
         return length
     }
 
-    /// Counts what has arrived of a request and returns, once more of it may be read, how much.
+    /// Counts received bytes of a request, waits until more may be read, and returns how many.
     package func received(_ bytes: Int, of arrival: Arrival) async -> Int {
         arrival.bytes += bytes
         let (freeSpace, signal): (Int, Signal?) = arrivals.withLock { arrivals in
@@ -79,14 +80,14 @@ package final class ArrivalPool: Sendable {
         }
         await signal?.wait()
         arrival.isPrivileged = freeSpace <= 0
-        // A share of the room only, for others may be reading too.
+        // Allow only a share of the free space, because other connections may be reading too.
         return max(Self.leastRead, freeSpace / 8)
     }
 
-    /// Whether somebody waits until other requests are whole.
+    /// Whether a request is waiting for others to complete.
     package var hasWaiting: Bool { arrivals.withLock { !$0.waiting.isEmpty } }
 
-    /// The request is whole, or its connection gone.
+    /// Releases a request that is complete, or whose connection is closed.
     package func end(_ arrival: Arrival) {
         let identity = ObjectIdentifier(arrival)
         let ready: [Signal] = arrivals.withLock { arrivals in

@@ -1,21 +1,22 @@
 import Platform
 import Synchronization
 
-/// One limit on the bytes a node holds: requests in progress, batches not yet in segments, and
+/// One limit on the bytes that a node holds: requests in progress, batches not yet in segments, and
 /// responses not yet sent.
 ///
-/// At the limit connections stop reading, so that clients feel back-pressure and nothing is dropped.
+/// At the limit connections stop reading, so that clients get back-pressure and nothing is dropped.
 ///
 /// | account | counted | when it is full |
 /// |---|---|---|
-/// | held | whole requests until they are answered, batches until they are in segments | no connection reads a further request |
-/// | batches | of what is held, the batches | followers take no entries |
-/// | responses | of what is held, the responses | fetches wait, stalled readers are closed: ``ResponsePool`` |
-/// | arriving | what has arrived of requests too large for a connection's buffer | one goes on at a time: ``ArrivalPool`` |
+/// | held | whole requests until their response, batches until they are in segments | no connection reads a further request |
+/// | batches | the batches among the held bytes | followers accept no entries |
+/// | responses | the responses among the held bytes | fetches wait, stalled readers are closed: ``ResponsePool`` |
+/// | arriving | the received bytes of requests too large for a connection's buffer | one request continues at a time: ``ArrivalPool`` |
 ///
-/// A quarter of the memory is for what arrives, half of that for requests beyond a 32nd of all, so
-/// that slow senders of large requests leave the rest to others. Another quarter, within what is held, is
-/// for responses; they count as no more than that, so readers cannot stop producers.
+/// A quarter of the memory is for arriving requests. Half of that is for requests larger than a
+/// 32nd of all memory, so that slow senders of large requests leave the other half to others.
+/// Another quarter, within the held bytes, is for responses. They are never counted as more than
+/// that, so consumers cannot stop producers.
 package final class MemoryBudget: Sendable {
     package let messages: MessageLimits
     package let responses: ResponsePool
@@ -28,7 +29,7 @@ package final class MemoryBudget: Sendable {
     private let held: CreditCounter
     private let batches: CreditCounter
     private let closed = Atomic(false)
-    /// Loops whose batches cannot be written to segments: what they hold is there to stay.
+    /// The number of loops whose batches cannot be written to segments, and so stay in memory.
     private let stuck = Atomic<Int>(0)
     private let gate = Mutex<[UnsafeContinuation<Void, Never>]>([])
 
@@ -46,7 +47,7 @@ package final class MemoryBudget: Sendable {
         ordinaryLength = limit / 32
     }
 
-    // MARK: What is held
+    // MARK: Held bytes
 
     package var heldBytes: Int { held.value + overdrawnBytes }
 
@@ -54,27 +55,30 @@ package final class MemoryBudget: Sendable {
 
     /// Counts `bytes` more, or fewer when negative.
     package func add(_ bytes: Int) {
-        // In one order with a waiter's steps, or each could miss the other's.
+        // Sequentially consistent with a waiter's steps, or each side could miss the other's write.
         held.add(bytes)
         if bytes < 0 && closed.load(ordering: .sequentiallyConsistent) && !held.reaches(heldLimit) {
             open()
         }
     }
 
-    /// Like ``add(_:)``, of committed batches that are not in segments.
+    /// Like ``add(_:)``, for committed batches that are not in segments.
     package func addBatches(_ bytes: Int) {
         batches.add(bytes)
         add(bytes)
     }
 
-    /// Like ``add(_:)``, of responses.
+    /// Like ``add(_:)``, for responses.
     package func addResponses(_ bytes: Int) { add(responses.add(bytes)) }
 
-    /// Requests do not count: they may wait for other nodes, whose requests wait for this one.
+    /// Whether batches alone fill the memory; requests do not count, since they may wait for other
+    /// nodes whose requests wait for this one.
     package var isFullOfBatches: Bool { batches.reaches(batchesLimit) }
 
-    /// While segments cannot be written nobody waits for room: no batch is taken in anyway, and
-    /// what consumers ask for needs none.
+    /// Records whether a loop's segments cannot be written.
+    ///
+    /// Meanwhile no connection waits for memory: no batch is accepted anyway, and consumers'
+    /// requests need none.
     package func setStuck(_ isStuck: Bool) {
         stuck.add(isStuck ? 1 : -1, ordering: .relaxed)
         if isStuck { open() }
@@ -83,18 +87,19 @@ package final class MemoryBudget: Sendable {
     /// Whether some loop's segments cannot be written because their disk is full.
     package var isStuck: Bool { stuck.load(ordering: .relaxed) > 0 }
 
-    /// Past the point where connections stop reading: requests in progress may not grow any more.
+    /// Whether memory is past the point where connections stop reading, so that requests in
+    /// progress must not grow.
     package var isOverLimit: Bool { held.reaches(limit - overdrawnBytes) }
 
     package var isExhausted: Bool { held.reaches(heldLimit) && !isStuck }
 
-    /// Returns at once while there is room; otherwise once there is.
+    /// Returns once memory is not exhausted, which may be at once.
     package func waitForCapacity() async {
         while isExhausted {
             await withUnsafeContinuation { continuation in
                 gate.withLock { $0.append(continuation) }
                 closed.store(true, ordering: .sequentiallyConsistent)
-                // Room may have come between the look and the wait.
+                // Memory may have been freed between the check and the registration.
                 if !isExhausted { open() }
             }
         }
@@ -109,9 +114,9 @@ package final class MemoryBudget: Sendable {
         for continuation in waiting { continuation.resume() }
     }
 
-    // MARK: What arrives
+    // MARK: Arriving requests
 
-    /// Where a request of that length is counted while it arrives.
+    /// The pool that counts a request of that length while it arrives.
     package func pool(for length: Int) -> ArrivalPool {
         length <= ordinaryLength ? ordinary : large
     }

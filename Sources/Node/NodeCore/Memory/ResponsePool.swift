@@ -14,13 +14,13 @@ import Synchronization
 /// A response is counted once it exists, so each event loop can pass a threshold by one response.
 package final class ResponsePool: Sendable {
     private static let leastShare = 64 << 10
-    /// What a woken fetch is expected to take: one batch of the default largest size.
+    /// The memory that a woken fetch is expected to take: one batch of the default maximum size.
     private static let bytesPerWaiter = 1 << 20
 
     let limit: Int
     private let used = Atomic<Int>(0)
     private let waiting = Mutex<[Signal]>([])
-    /// False only while `waiting` is empty; spares a release the lock that all loops share.
+    /// False only while `waiting` is empty; it lets a release skip the lock that all loops share.
     private let mayHaveWaiters = Atomic(false)
 
     init(limit: Int) { self.limit = limit }
@@ -92,8 +92,8 @@ package final class RecordsCharge: Sendable {
 }
 
 extension ByteRope {
-    /// The memory it keeps while it waits for a reader: of its file pieces, only the pages that
-    /// the socket has queued.
+    /// The memory that the rope keeps while it waits for a client; file pieces count only the pages
+    /// that the socket has queued.
     package var residentBytes: Int {
         guard contiguous == nil else { return count }
         var inFiles = 0

@@ -2,7 +2,8 @@ import Coordinators
 import Platform
 import ServerDefaults
 
-/// The shares of `memory.bytes` for what a node remembers of its clients (docs/decisions/0074).
+/// The shares of `memory.bytes` for the state that a node keeps about its clients
+/// (docs/decisions/0074).
 package struct StateMemory: Sendable {
     package let producers: MemoryShare
     package let abortedTransactions: MemoryShare

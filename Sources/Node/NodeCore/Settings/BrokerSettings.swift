@@ -26,7 +26,8 @@ package struct BrokerSettings: Sendable {
     package var isTrial = false
     package var dataDirectory = Defaults.dataDirectory
     package var nodeID = Int32(Defaults.nodeID)
-    /// The highest feature level this node accepts; below the newest it holds the cluster back.
+    /// The highest feature level that this node accepts; a value below the newest holds the cluster
+    /// back.
     package var maxFeatureLevel = FeatureLevel.newest
     /// Set by a node that belongs to a cluster.
     package var defaultReplicationFactor: Int16 = 1

@@ -11,7 +11,7 @@ package struct CleanerSettings: Sendable {
     package init() {}
 }
 
-/// What the cleaners of a node have done.
+/// The metrics of a node's cleaners.
 package struct CleanerMetrics: Sendable {
     package let passes: Counter
     package let failures: Counter

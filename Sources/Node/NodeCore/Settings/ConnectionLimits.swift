@@ -1,6 +1,6 @@
 import ServerDefaults
 
-/// What one connection may use.
+/// The limits on one connection.
 package struct ConnectionLimits: Sendable {
     package var options = ConnectionOptions()
     package var maxInFlightBytes = 64 << 20
@@ -18,7 +18,7 @@ package struct AddressLimits: Sendable {
     package static let unlimited = Int(Int32.max)
 
     package var connections = unlimited
-    /// By address, as `ClientIdentity.host` spells it.
+    /// The limits per address, as `ClientIdentity.host` spells it.
     package var overrides: [String: Int] = [:]
 
     package init() {}

@@ -2,14 +2,15 @@
 ///
 /// Only tests and the simulator change the numbers.
 package struct DirectWriteLimits: Sendable, Equatable {
-    /// The range of waiting bytes from which a partition gets a sync of its own.
+    /// The range of the threshold of waiting bytes at which a partition gets a direct write with
+    /// its own sync.
     ///
-    /// However fast the disk syncs, a smaller write does not repay its system calls and wake-ups.
+    /// However fast the disk syncs, a smaller write is not worth its system calls and wake-ups.
     package var threshold = (512 << 10)...(4 << 20)
     /// An entry of this size is written directly while few partitions of a loop write directly.
     package var largeEntryBytes = 192 << 10
     package var fewPartitions = 8
-    /// Such an entry still goes through the WAL while the disk has bandwidth to spare.
+    /// Whether such an entry still goes through the WAL while the disk has spare bandwidth.
     package var prefersWALWhileIdle = false
     /// How many direct writes of a loop run at once, each on a thread of its own.
     package var parallelWrites = 4

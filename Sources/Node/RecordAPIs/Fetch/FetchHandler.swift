@@ -37,7 +37,7 @@ package struct FetchHandler: CallbackHandler {
         _ response: HandlerResponse<FetchRequest>
     ) {
         var request = request
-        // Kafka's throttled response: no partitions and no session.
+        // Respond as Kafka does to a throttled fetch: with no partitions and no session.
         if let usage = response.pending.usage,
             !usage.limit(maxBytes: &request.maxBytes, isIncremental: request.isIncremental)
         {
@@ -85,7 +85,7 @@ package struct FetchHandler: CallbackHandler {
                 reader.countRecords(in: fetch.response.pending)
                 let response = respond(to: request, context, plan, &reader)
                 fetch.response.give(response)
-                // Only now does the connection count the records.
+                // Release the records only now, when the connection has charged them.
                 reader.end()
                 sessions.steps.increment(by: plan.session.endFetch())
             }
@@ -99,12 +99,13 @@ package struct FetchHandler: CallbackHandler {
         ownSession: Int32,
         spare: FetchSession
     ) -> FetchSessions.Opening {
-        // A connection has one fetch in progress at a time, and so has its session: otherwise small
-        // requests over many connections could each stand for all partitions of one large session.
+        // A connection has one fetch in progress at a time, and so must its session. Otherwise
+        // small requests on many connections could each trigger reads of all partitions of one
+        // large session.
         var request = request
         if request.sessionId != ownSession {
             if request.isIncremental { return .rejected(.fetchSessionIdNotFound) }
-            // Nor may it close the session of another connection.
+            // A request must not close the session of another connection either.
             request.sessionId = 0
         }
         let opening = sessions.open(request, usesTopicIDs: context.apiVersion >= 13, spare: spare)
@@ -134,7 +135,7 @@ package struct FetchHandler: CallbackHandler {
         if checksSkippedReads { FetchSessionCheck.start(session, &authorization, on: cache.shards) }
     }
 
-    /// None if this node is in the rack; clients are not sent to a fenced broker.
+    /// The reachable, unfenced brokers in the rack; none if this node is in it.
     private func nodes(in rack: String, for client: ClientConnection) -> [Int32] {
         let addresses = ClientAddresses(for: client, in: cache)
         let ids = addresses.image.brokers.filter { !$0.isFenced && $0.rack == rack }.map(\.id)
@@ -163,10 +164,11 @@ package struct FetchHandler: CallbackHandler {
         return response
     }
 
-    /// Names the leader as the preferred replica where this follower cannot serve an offset.
+    /// Names the leader as the preferred replica if this follower cannot serve an offset.
     ///
     /// KafkaJS stays with a preferred replica for five minutes despite NOT_LEADER_OR_FOLLOWER, and
-    /// rejoins its group after each. Only a replica that admits the consumer gives a high watermark.
+    /// rejoins its group after each error. An outcome has a high watermark only if the replica
+    /// admitted the consumer.
     private func referToLeaders(_ results: inout [FetchResult]) {
         for index in results.indices where results[index].outcome.error == .notLeaderOrFollower {
             guard results[index].outcome.highWatermark >= 0,
@@ -206,7 +208,7 @@ extension FetchResponse {
         }
     }
 
-    /// Before version 6 clients do not know the error of a disk.
+    /// Replaces storage errors, which clients do not know before version 6.
     fileprivate mutating func translateErrors() {
         for topic in responses.indices {
             for place in responses[topic].partitions.indices {

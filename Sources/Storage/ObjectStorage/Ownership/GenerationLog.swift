@@ -3,10 +3,10 @@ import Platform
 
 /// Where a cluster commits its bucket's generations: the metadata.
 package protocol GenerationLog: Sendable {
-    /// As this node has applied them; `nil` below feature level 3.
+    /// The generations that this node has applied; `nil` below feature level 3.
     var applied: BucketGenerations? { get }
 
-    /// Returns once ``applied`` has all that was committed before this call.
+    /// Returns once ``applied`` has everything that was committed before this call.
     func catchUp() async throws(ObjectStoreError)
 
     /// Commits `new` if `old` is current; ``applied`` then shows the outcome.

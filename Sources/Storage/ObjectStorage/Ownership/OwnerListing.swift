@@ -8,10 +8,11 @@ import Platform
 /// | key | meaning | lines |
 /// |---|---|---|
 /// | `<incarnation>` | owns the prefix, and fences all earlier ones | token |
-/// | `<incarnation>.restored` | a provisional claim, which fences nobody | token, the newest point then |
+/// | `<incarnation>.restored` | a provisional claim, which fences no cluster | token, the newest point at that time |
 /// | `<incarnation>.<token>.<number>` | a generation of that cluster | its token and its fence |
 ///
-/// They are listed, not probed: that is one request, and some stores answer 403 for an absent key.
+/// They are listed rather than probed, because a listing is one request, and some stores return 403
+/// for an absent key.
 package struct OwnerListing: Sendable {
     package static let maxObjectBytes = 4096
     private static let maxKeys = 100_000
@@ -60,14 +61,15 @@ package struct OwnerListing: Sendable {
     /// Whether the owner may run release 0.2.0, which writes no generations.
     var mayOwnerBeOlder: Bool { !generations.contains { [owner] in $0.incarnation == owner } }
 
-    /// Ascending.
+    /// The numbers of a cluster's generations, ascending.
     package func generationNumbers(of claim: BucketClaim) -> [UInt64] {
         let token = "\(claim.token)"
         return generations.filter { $0.incarnation == claim.incarnation && $0.token == token }
             .map(\.number).sorted()
     }
 
-    /// Changes whenever an earlier cluster raises its generation.
+    /// The generation numbers of earlier clusters, which change whenever one of them raises its
+    /// generation.
     func generationNumbers(before incarnation: UInt32) -> [UInt64] {
         generations.filter { $0.incarnation < incarnation }.map(\.number)
     }
@@ -77,10 +79,10 @@ package struct OwnerListing: Sendable {
             .split(whereSeparator: \.isNewline).map(String.init)
     }
 
-    /// The restored clusters that wrote the last of `points` without taking the prefix over, and the
-    /// newest point at the claim of each.
+    /// The restored clusters that wrote the last of `points` without taking the prefix over, each
+    /// with the newest point at the time of its claim.
     ///
-    /// They may be rehearsals, also if a later cluster has fenced them and has no point yet.
+    /// They may be rehearsals, even if a later cluster has fenced them and has no point yet.
     package func provisionalWriters(
         of points: [RecoveryPointID],
         in source: any ObjectSource
@@ -126,7 +128,7 @@ package struct OwnerListing: Sendable {
 extension BucketGeneration {
     package var object: ByteSlice { ByteSlice("\(token)\n\(fence)\n") }
 
-    /// A damaged object gives a generation that is nobody's.
+    /// A damaged object gives a generation that matches no cluster.
     package init(number: UInt64, object: ByteSlice) {
         let fields = OwnerListing.lines(of: object).compactMap { UInt64($0) }
         let (token, fence) = fields.count == 2 ? (fields[0], fields[1]) : (.max, .max)

@@ -72,7 +72,8 @@ struct OwnerObjects {
             .map { BucketGeneration(number: number, object: $0) }
     }
 
-    /// Whoever writes reads afterwards who has won: some stores ignore the condition.
+    /// Creates an object if it is absent; the caller then reads which writer won, because some
+    /// stores ignore the condition.
     private func create(_ key: String, _ bytes: ByteSlice) async throws(ObjectStoreError) {
         do {
             try await store.put(key, bytes, checksum: ObjectBody(bytes).checksum, .ifAbsent)

@@ -3,13 +3,13 @@ import Platform
 
 /// Measures for how long no earlier cluster has written a generation or a recovery point.
 ///
-/// It counts only time that this process has watched, so no wall clock can shorten it.
+/// It counts only time that this process has observed, so no wall clock can shorten the wait.
 package struct PredecessorWatch: Sendable {
     private var last: (generations: [UInt64], points: [RecoveryPointID], since: Int64)?
 
     package init() {}
 
-    /// Whether the silence has lasted long enough for a takeover.
+    /// Whether the earlier clusters have been inactive long enough for a takeover.
     package mutating func isUnresponsive(
         in bucket: Bucket,
         _ standing: PrefixOwnership.Standing
@@ -25,7 +25,8 @@ package struct PredecessorWatch: Sendable {
         guard now - last.since >= bucket.ownership.silence,
             !standing.listing.successors.contains(where: { $0 > own })
         else { return false }
-        // A predecessor that went on after the restore has records that this cluster would collect.
+        // A predecessor that continued after the restore has records that this cluster would
+        // collect.
         let newest = try await standing.listing.newest(of: bucket.points(), in: bucket.reader)
         return (newest?.incarnation ?? own) == own
     }

@@ -5,20 +5,22 @@ import Synchronization
 
 /// Decides whether this node's cluster may write and delete under its prefix (docs/decisions/0069).
 ///
-/// The claim tells clusters apart, and the generation a cluster from copies of its directories. A
-/// fresh copy looks like a restart, so a restarted node raises the generation and then deletes
-/// nothing for a while. An original that still runs raises it back meanwhile, with a new fence.
+/// The claim distinguishes clusters, and the generation distinguishes a cluster from copies of its
+/// directories. A fresh copy looks like a restart, so a restarted node raises the generation and
+/// then deletes nothing for a while. Meanwhile an original that still runs raises the generation
+/// again, with a new fence.
 package final class PrefixOwnership: RemoteStoreStatus {
-    /// What a node may delete, of the objects that its cluster does not need.
+    /// Which of the objects that its cluster does not need a node may delete.
     package enum DeletionScope: Sendable {
-        /// It may be a fresh copy that the original has not noticed yet.
+        /// None, because the cluster may be a fresh copy that the original has not noticed yet.
         case nothing
-        /// It may be a copy of a cluster that went on uploading, and is down for now.
+        /// Only those that its recovery points account for, because it may be a copy of a cluster
+        /// that continued uploading and is down for now.
         case accountedFor
         case everything
     }
 
-    /// The prefix as one check found it.
+    /// The state of the prefix as one check found it.
     package struct Standing: Sendable {
         package let claim: BucketClaim
         let listing: OwnerListing
@@ -29,7 +31,8 @@ package final class PrefixOwnership: RemoteStoreStatus {
         /// Whether the cluster was restored, and has not taken the prefix over.
         package var isProvisional: Bool { !listing.owners.contains(claim.incarnation) }
 
-        /// Two stay, so that a listing that is not atomic finds one.
+        /// The keys of all generations but the last two, which stay so that a non-atomic listing
+        /// finds one.
         var obsoleteKeys: [String] {
             listing.generationNumbers(of: claim).dropLast(2).map {
                 OwnerListing.generationKey($0, of: claim)
@@ -48,7 +51,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
         var claim: BucketClaim?
         var log: (any GenerationLog)?
         var hasRestarted = false
-        /// What was last read; these objects never change.
+        /// The claim and generation that were last read; these objects never change.
         var read: (claimKey: String, generation: BucketGeneration?)?
         /// When this process first raised the generation.
         var heldSince: Int64?
@@ -56,10 +59,10 @@ package final class PrefixOwnership: RemoteStoreStatus {
         var failure: ObjectStoreError?
     }
 
-    /// Steps of one check or raise, among those of other nodes.
+    /// The limit on the steps of one check or raise, which other nodes' steps may force to repeat.
     private static let maxSteps = 16
 
-    /// In nanoseconds: how long another cluster must show no sign of life to count as gone.
+    /// How long, in nanoseconds, another cluster must be inactive to count as gone.
     package let silence: Int64
     let clock: any Clock
     private let store: RetryingStore
@@ -88,14 +91,15 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     var failure: ObjectStoreError? { state.withLock { $0.failure } }
 
-    /// Whether the last check that the store answered found the prefix to be the cluster's.
+    /// Whether the last check that got a response from the store found the prefix to be the
+    /// cluster's.
     package var isConfirmed: Bool { state.withLock { $0.isConfirmed } }
 
     package var hasRaised: Bool { state.withLock { $0.heldSince != nil } }
 
     private var probation: Int64 { min(.seconds(30), silence / 2) }
 
-    /// A running cluster must check so often to notice a copy before that deletes.
+    /// A running cluster must check this often to notice a copy before the copy deletes anything.
     package var checkInterval: Int64 { probation / 3 }
 
     package var deletionScope: DeletionScope {
@@ -106,7 +110,8 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     // MARK: Operations
 
-    /// Returns if the cluster could write under the prefix at some time during this call.
+    /// Returns only if the cluster was allowed to write under the prefix at some time during this
+    /// call.
     @discardableResult
     package func confirm() async throws(ObjectStoreError) -> Standing {
         try await recording { () async throws(ObjectStoreError) in
@@ -115,12 +120,13 @@ package final class PrefixOwnership: RemoteStoreStatus {
         }
     }
 
-    /// The same, but it always reads the claim; local records are deleted on this answer.
+    /// Like ``confirm()``, but always reads the claim, because local records are deleted on this
+    /// result.
     func confirmAfterWrite() async throws(ObjectStoreError) {
         let standing = try await confirm()
         _ = try await recording { () async throws(ObjectStoreError) in
             let objects = OwnerObjects(store: store, claim: standing.claim)
-            // Without a generation, the check has just read it.
+            // Without a generation, the check has just read the claim.
             if standing.newest != nil, let key = objects.claimKey(in: standing.listing) {
                 try await objects.checkToken(at: key)
             }
@@ -140,7 +146,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     /// Fences every earlier cluster and every copy of this one.
     ///
-    /// It takes no prefix that lacks the cluster's claim, or that a later cluster owns.
+    /// It refuses a prefix that lacks the cluster's claim, or that a later cluster owns.
     package func takeOver() async throws(ObjectStoreError) {
         let standing = try await raise(.byOperator, from: inspect(for: .byOperator))
         if standing.isProvisional {
@@ -158,7 +164,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
         state.withLock {
             guard $0.claim != nil else { return }
             $0.failure = error
-            // An outage or a full store says nothing about what it holds.
+            // An outage or a full store says nothing about the store's content.
             guard error?.reason != .unavailable, error?.reason != .noSpace else { return }
             $0.isConfirmed = error == nil
         }
@@ -183,14 +189,16 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     // MARK: Checking
 
-    /// Throws unless the prefix has the claim; a generation that it gives as foreign is so.
+    /// Reads the prefix, and throws unless it has the claim; a generation that it reports as
+    /// foreign is certainly foreign.
     private func inspect(for kind: Raise? = nil) async throws(ObjectStoreError) -> Standing {
         let log = state.withLock { $0.log }
         for _ in 0..<Self.maxSteps {
             let before = log?.applied
             guard var standing = try await readPrefix() else { continue }
             standing.known = before
-            // Points without any generation: a copy of the prefix from before feature level 3.
+            // Recovery points without any generation mean a copy of the prefix from before feature
+            // level 3.
             if kind != .byOperator, standing.newest == nil, let written = before?.written,
                 try await !RecoveryPoint.list(in: store).isEmpty
             {
@@ -222,8 +230,8 @@ package final class PrefixOwnership: RemoteStoreStatus {
         }
         let number = listing.generationNumbers(of: claim).last
         var newest = read?.generation.flatMap { $0.number == number ? $0 : nil }
-        // Only a generation that was confirmed before spares this request: a new one may have been
-        // written just as another cluster's volume was mounted.
+        // Skip this request only for a generation that was confirmed before: a new one may have
+        // been written just as another cluster's volume was mounted.
         if newest == nil || !isConfirmed || key != read?.claimKey {
             try await objects.checkToken(at: key)
         }
@@ -239,7 +247,8 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     // MARK: Raising
 
-    /// Commits a generation, writes it, and commits that; any node finishes what another began.
+    /// Commits the intended generation, writes it, and commits that it is written; any node can
+    /// finish another's raise.
     private func raise(
         _ kind: Raise,
         from first: Standing
@@ -263,7 +272,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
             }
             if standing.foreign == nil {
                 if let own, newest >= own.number { return hold(standing) }
-                // Another node has raised the generation back.
+                // Another node has already raised the generation above the foreign one.
                 if first.foreign != nil, kind != .byOperator { return standing }
             }
             if known.intended?.number ?? 0 <= newest {
@@ -287,7 +296,8 @@ package final class PrefixOwnership: RemoteStoreStatus {
         throw contended
     }
 
-    /// Only a process that held the prefix before a copy came may write over that one's generation.
+    /// Only a process that held the prefix before a copy appeared may override the copy's
+    /// generation.
     private func checkMayRaise(_ standing: Standing) throws(ObjectStoreError) {
         guard let foreign = standing.foreign else { return }
         let own = standing.known?.written?.number ?? 0
@@ -297,7 +307,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
         }
     }
 
-    /// Without a fence to carry on, it is one itself.
+    /// Creates the next generation; without a fence to carry over, its own token is the new fence.
     private func generation(after number: UInt64, fence: UInt64?) -> BucketGeneration {
         let token = state.withLock { $0.generator.next() }
         return BucketGeneration(number: number &+ 1, token: token, fence: fence ?? token)

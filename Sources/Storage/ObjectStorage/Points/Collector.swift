@@ -1,25 +1,28 @@
 import LogStorage
 import Platform
 
-/// Deletes expired recovery points, and the objects that neither a kept point nor a partition needs.
+/// Deletes expired recovery points, and the objects that neither a kept point nor a partition
+/// needs.
 ///
-/// It is made by listing objects before a cut. An object that existed then, and that no partition
-/// had or was uploading at the cut, is never named again. No clock is involved; the whole argument
-/// is in docs/decisions/0049. Decision 69 says what it leaves to other clusters under the prefix.
+/// It is created by listing the objects before a cut. An object that existed then, and that no
+/// partition had or was uploading at the cut, is never referenced again. No clock is involved; the
+/// whole argument is in docs/decisions/0049. Decision 69 says which objects it leaves to other
+/// clusters under the prefix.
 package struct Collector: Sendable {
     package struct Report: Sendable, Equatable {
         package var deletedPoints = 0
         package var deletedObjects = 0
         package var deletedBytes = 0
-        /// Objects that a kept point names and the bucket lacks; known only of a complete listing.
+        /// Objects that a kept point names and the bucket lacks; known only after a complete
+        /// listing.
         package var missing: [ObjectName] = []
-        /// Objects that would go if their leaders moved their extents elsewhere.
+        /// Objects that could be deleted if their leaders moved their extents elsewhere.
         package var sparse: [ObjectName] = []
         /// Deletions that failed; a later round repeats them.
         package var failures: [ObjectStoreError] = []
     }
 
-    /// Pages per round; the rounds go through a larger bucket in turn.
+    /// The pages that one round lists; a larger bucket takes several rounds.
     package static let maxPages = 100
 
     /// The point whose cut must begin after this listing.
@@ -65,8 +68,8 @@ package struct Collector: Sendable {
         (report.missing, report.sparse) = (missing, sparse.chosen(in: pointID.number))
         guard published.scope != .nothing else { return report }
         let expired = published.expired.filter { published.owns($0.incarnation) }
-        // Roots go first, and ownership is checked again after them: a cluster that has taken
-        // the prefix over and then finds a root still has all of the point's objects.
+        // Delete the roots first, and check ownership again afterwards. Then a cluster that has
+        // taken the prefix over and finds a root still has all of that point's objects.
         report.failures = try await bucket.delete(expired.map(\.key))
         report.deletedPoints = expired.count - report.failures.count
         if report.deletedPoints > 0 { CoverageMark.recoveryPointDeleted.hit() }
@@ -113,7 +116,7 @@ package struct Collector: Sendable {
                 if id == predecessors.first { sparse.addOldest(named) }
                 let names = [part.name] + named.keys
                 garbage.subtract(names)
-                // These points were whole before the listing began.
+                // These points were complete before the listing began.
                 if isComplete { missing.formUnion(names.lazy.filter { listed[$0] == nil }) }
             }
         }
@@ -132,7 +135,8 @@ package struct Collector: Sendable {
         return (garbage.sorted(), missing.sorted())
     }
 
-    /// For points that this cluster does not keep, whose damage must not stop its collection.
+    /// Reads the intact parts of a point that this cluster does not keep, whose damage must not
+    /// stop collection.
     private func readIntactParts(
         of id: RecoveryPointID,
         since time: Int64 = .min,
@@ -150,7 +154,7 @@ package struct Collector: Sendable {
 }
 
 extension PublishedPoint {
-    /// Whether its writer may delete what that incarnation wrote.
+    /// Whether the point's writer may delete the objects of that incarnation.
     fileprivate func owns(_ incarnation: UInt32) -> Bool {
         let own = point.id.incarnation
         #if CHRONIK_PLANT

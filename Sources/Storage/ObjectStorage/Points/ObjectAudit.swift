@@ -6,7 +6,7 @@ import Platform
 /// A sweep looks in a listing for the objects that were named when it began. In a large bucket it
 /// continues over several points.
 package struct ObjectAudit: Sendable {
-    /// Pages per point.
+    /// The pages that are listed per point.
     package static let maxPages = 100
 
     private struct Sweep {
@@ -18,7 +18,8 @@ package struct ObjectAudit: Sendable {
 
     package init() {}
 
-    /// Empty unless a sweep ends; `named` has the least size of each object that a new point names.
+    /// The missing objects if a sweep ends, and otherwise none; `named` has the minimum size of
+    /// each object that a new point names.
     package mutating func missing(
         of named: [ObjectName: Int],
         in source: any ObjectSource

@@ -2,7 +2,7 @@ import Bytes
 import ClusterMetadata
 import LogStorage
 
-/// The objects that a part of a recovery point keeps from being collected.
+/// The objects that a part of a recovery point protects from collection.
 package struct ObjectUsage: Sendable, Equatable, BinaryCodable {
     /// The objects that the manifests refer to, and how many of their bytes.
     package private(set) var named: [ObjectName: Int] = [:]

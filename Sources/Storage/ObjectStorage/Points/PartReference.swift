@@ -2,7 +2,7 @@ import Bytes
 import LogStorage
 import Platform
 
-/// A root's reference to one of its objects under `data/`, with the checksums to read it by.
+/// A root's reference to one of its objects under `data/`, with the checksums that verify it.
 package struct PartReference: Sendable, Equatable {
     package let name: ObjectName
     package let byteCount: Int

@@ -6,7 +6,7 @@ import Platform
 
 /// Writes the parts of a recovery point, one at a time; it encodes them on a worker.
 package struct PartWriter: Sendable {
-    /// Partitions and groups that are encoded at once.
+    /// The most partitions and groups that are encoded at once.
     private static let maxEntries = 4_096
 
     /// A larger part is divided, unless it has a single partition or group.
@@ -37,7 +37,8 @@ package struct PartWriter: Sendable {
     ) async throws(ObjectStoreError) -> [PartReference] {
         let unnamed = await worker.run { ObjectUsage(of: partitions, live: live).live }
         var references: [PartReference] = []
-        // Places in the partitions followed by the groups; the last range is written next.
+        // Ranges of indices into the partitions followed by the groups; the last range is written
+        // next.
         var due = [0..<partitions.count + groups.count]
         while let range = due.popLast(), !range.isEmpty {
             if range.count <= Self.maxEntries {

@@ -3,7 +3,7 @@ import KafkaProtocol
 import KafkaWire
 import LogStorage
 
-/// Sums up the parts of a recovery point for its root.
+/// Summarizes the parts of a recovery point for its root.
 package struct PointContents: Sendable {
     private struct Topic {
         var partitions: Set<Int32> = []
@@ -13,7 +13,7 @@ package struct PointContents: Sendable {
 
     private var topics: [KafkaUUID: Topic] = [:]
     private var highestEpoch: Int32 = 0
-    /// The objects with records, and the size that each has at least.
+    /// The objects with records, and the minimum size of each.
     package private(set) var objects: [ObjectName: Int] = [:]
 
     package init() {}
@@ -40,7 +40,7 @@ package struct PointContents: Sendable {
         return sum
     }
 
-    /// A partition of the topic is not in the cut.
+    /// Records that a partition of the topic is not in the cut.
     package mutating func markIncomplete(_ topicID: KafkaUUID) {
         topics[topicID, default: Topic()].isComplete = false
     }
@@ -49,7 +49,8 @@ package struct PointContents: Sendable {
         topics[topicID]?.partitions.contains(index) ?? false
     }
 
-    /// A topic that was created during the cut has no record yet, and so lacks none.
+    /// The point's topics; one that was created during the cut has no record yet, and so is
+    /// complete.
     package func topics(of image: MetadataImage, kept: Bool = false) -> [RecoveryPoint.Topic] {
         (kept ? image.keptTopics : image.sortedTopics).filter { !$0.isInternal }.map {
             RecoveryPoint.Topic(

@@ -2,11 +2,12 @@ import LogStorage
 
 /// The objects that a cluster's recovery points account for.
 ///
-/// Those are the ones that a point mentions, and all that a process wrote before its part of a
-/// point. Any other is an orphan of a crash, or was uploaded by the cluster that this is a copy of.
+/// Those are the objects that a point mentions, and all that a process wrote before its part of a
+/// point. Any other object is an orphan of a crash, or was uploaded by the cluster of which this
+/// one is a copy.
 struct PointHistory {
     private var unmentioned: Set<ObjectName>
-    /// By writer.
+    /// The sequence number of each writer's last part.
     private var lastParts: [UInt64: UInt64] = [:]
 
     init(of candidates: Set<ObjectName>) { unmentioned = candidates }

@@ -1,11 +1,11 @@
 import ClusterMetadata
 import Platform
 
-/// The place of the next recovery point, found before its cut begins.
+/// The id and predecessors of the next recovery point, determined before its cut begins.
 ///
 /// A point takes the number after the newest, and only one root can be written under a number. So
-/// the points of a prefix form one sequence in which each cut begins after the last root existed,
-/// however many nodes believe that they lead the metadata (docs/decisions/0049).
+/// the points of a prefix form one sequence in which each cut begins after the previous root
+/// existed, however many nodes believe that they lead the metadata (docs/decisions/0049).
 package struct PointPlan: Sendable {
     package let id: RecoveryPointID
     /// The points that the new one keeps, oldest first.
@@ -64,12 +64,12 @@ package struct PointPlan: Sendable {
     }
 }
 
-/// Proof that a point's root was written in its turn, which entitles its writer to collect.
+/// Proof that a point's root was written in sequence, which entitles its writer to collect.
 package struct PublishedPoint: Sendable {
     package let point: RecoveryPoint
     /// The roots that the point does not keep.
     let expired: [RecoveryPointID]
-    /// The newest point of each cluster that was restored beside this one.
+    /// The newest point of each cluster that was restored alongside this one.
     let successors: [RecoveryPointID]
     let standing: PrefixOwnership.Standing
     let scope: PrefixOwnership.DeletionScope
@@ -78,7 +78,8 @@ package struct PublishedPoint: Sendable {
     package init(writing point: RecoveryPoint, to bucket: Bucket) async throws(ObjectStoreError) {
         (standing, scope) = try await bucket.ownership.raise()
         try await bucket.write(point.encoded(), to: point.id.key, .ifAbsent)
-        // The number may have been free again because that point has expired since it was planned.
+        // The write may have succeeded only because another point with this number has expired
+        // since the plan.
         let all = try await RecoveryPoint.list(in: bucket.reader)
         let existing = all.filter { $0.incarnation <= point.id.incarnation }
         successors = Dictionary(grouping: all.dropFirst(existing.count), by: \.incarnation)

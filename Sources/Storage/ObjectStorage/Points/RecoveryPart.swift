@@ -22,7 +22,7 @@ package struct RecoveryPart: Sendable, Equatable {
     /// A group's committed offsets, without its members and without those of open transactions.
     package struct Group: Sendable, Equatable {
         package var id: String
-        /// Of `__consumer_offsets`.
+        /// The group's partition of `__consumer_offsets`.
         package var partition: Int32
         package var offsets: [SavedOffset]
         /// Set for a share group, in the coordinator's own format; needs feature level 3.
@@ -112,7 +112,7 @@ package struct RecoveryPart: Sendable, Equatable {
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 
-    /// Each share group's place among the groups, and its topics.
+    /// Each share group's index among the groups, and its topics.
     private static let shares = Layout.list(.pair(.uint32, ByteSlice.layout))
 }
 

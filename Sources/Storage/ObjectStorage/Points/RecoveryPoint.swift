@@ -13,7 +13,7 @@ package struct RecoveryPoint: Sendable, Equatable {
         package var partitions: Int
         /// Whether the point has all records of all its partitions.
         package var isTiered: Bool
-        /// Of the batches that the point names.
+        /// The bytes of the batches that the point names.
         package var byteCount: Int
 
         package init(name: String, id: KafkaUUID, partitions: Int, isTiered: Bool, byteCount: Int) {
@@ -27,7 +27,7 @@ package struct RecoveryPoint: Sendable, Equatable {
 
     private static let magic: UInt32 = 0x4348_5250
     private static let maxBytes = 256 << 20
-    /// Keys under `points/`.
+    /// The limit on the keys under `points/`.
     private static let maxListed = 100_000
 
     package var id: RecoveryPointID
@@ -41,14 +41,16 @@ package struct RecoveryPoint: Sendable, Equatable {
     package var predecessors: [RecoveryPointID] = []
     /// Sorted by name, without the internal ones.
     package var topics: [Topic] = []
-    /// Those that are kept for undo: the parts name their objects, and a restore leaves them out.
+    /// The topics that are kept for undo: the parts name their objects, and a restore leaves them
+    /// out.
     ///
-    /// They are stored in the list of topics, where their names set them apart.
+    /// They are stored in the list of topics, where their names distinguish them.
     package var keptTopics: [Topic] = []
     package var metadata: PartReference
-    /// A partition of the metadata that none of them has was created during the cut, and is empty.
+    /// The parts; a partition in the metadata that no part has was created during the cut, and is
+    /// empty.
     ///
-    /// They may also have partitions and offsets of topics that were deleted during the cut.
+    /// The parts may also have partitions and offsets of topics that were deleted during the cut.
     package var parts: [PartReference] = []
     /// The topic defaults under `log.` that the writing node was started with.
     package var logDefaults: [String: String] = [:]
@@ -85,7 +87,7 @@ package struct RecoveryPoint: Sendable, Equatable {
         do {
             bytes = try await source.get(id.key, .whole(limit: maxBytes))
         } catch {
-            // Some stores refuse to say that a key is absent.
+            // Some stores refuse a request for an absent key instead of reporting it as absent.
             guard [.notFound, .refused].contains(error.reason), id.incarnation > 1, !id.isHidden,
                 let hidden = try await list(in: source).first(where: { $0 == id && $0.isHidden })
             else { throw error }
@@ -103,7 +105,7 @@ package struct RecoveryPoint: Sendable, Equatable {
         return point
     }
 
-    /// The image has no users.
+    /// Reads the point's metadata; the users are returned separately from the image.
     package func readMetadata(
         from source: any ObjectSource
     ) async throws(ObjectStoreError) -> (image: MetadataImage, users: SavedUsers) {

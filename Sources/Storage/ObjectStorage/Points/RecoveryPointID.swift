@@ -12,7 +12,7 @@ package struct RecoveryPointID: Sendable, Hashable, Comparable, LosslessStringCo
     package let incarnation: UInt32
     /// Counts an incarnation's points from 1.
     package let number: UInt64
-    /// Whether the root's key is one that release 0.2.0 ignores; no part of the identity.
+    /// Whether the root has a key that release 0.2.0 ignores; this is not part of the identity.
     ///
     /// A cluster of that release takes no more points once it sees one of a later incarnation.
     var isHidden = false

@@ -1,11 +1,12 @@
 import LogStorage
 
-/// Finds the objects to repack: those with bytes that no partition has any more.
+/// Finds the objects to repack: those with bytes that no partition references any more.
 ///
-/// An object must be as old as the oldest kept recovery point. That spares the many that die whole
-/// soon after their upload, and repacks any byte at most once while a point is kept.
+/// An object must be as old as the oldest kept recovery point. That skips the many objects that
+/// become wholly unreferenced soon after their upload, and repacks any byte at most once while a
+/// point is kept.
 struct SparseObjects {
-    /// Per recovery point; with more, each round begins at another place.
+    /// The limit per recovery point; with more candidates, each round begins at another index.
     static let maxPerRound = 64
 
     private let sizes: [ObjectName: Int]
@@ -14,19 +15,20 @@ struct SparseObjects {
 
     init(listed sizes: [ObjectName: Int]) { self.sizes = sizes }
 
-    /// Takes what a part of the newest point names.
+    /// Adds the objects that a part of the newest point names.
     mutating func addNewest(_ named: [ObjectName: Int]) {
         for (name, bytes) in named where sizes[name] != nil {
             liveBytes[name, default: 0] += bytes
         }
     }
 
-    /// Takes what a part of the oldest kept point names.
+    /// Adds the objects that a part of the oldest kept point names.
     mutating func addOldest(_ named: [ObjectName: Int]) {
         old.formUnion(named.keys.lazy.filter { [sizes] in sizes[$0] != nil })
     }
 
-    /// Those that cannot be repacked do not keep the others waiting: `round` moves the choice on.
+    /// The objects to repack; `round` rotates the choice, so that those that cannot be repacked do
+    /// not block the others.
     func chosen(in round: UInt64) -> [ObjectName] {
         let all = old.filter { liveBytes[$0] ?? .max < sizes[$0] ?? 0 }.sorted()
         guard all.count > Self.maxPerRound else { return all }

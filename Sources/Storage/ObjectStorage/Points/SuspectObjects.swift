@@ -23,8 +23,8 @@ package struct PurgedTopic: Sendable, Hashable {
 
 /// The objects that may hold purged records.
 ///
-/// An object does not say whose records it holds, and nothing remembers whose its dead bytes were.
-/// So it is cleared only by one of these:
+/// An object does not say which topics' records it holds, and nothing records the owner of its
+/// unreferenced bytes. So an object is cleared only if one of these holds:
 ///
 /// - It was written after the disks were erased and the uploads of that time had ended.
 /// - A point after that names all of its bytes, and none as the start of a purged partition.
@@ -93,7 +93,7 @@ package struct SuspectObjects: Sendable {
             .compactMap(\.content?.object)
     }
 
-    /// The first of `points`, which are oldest first, that were taken before the topics existed.
+    /// The prefix of `points`, which are oldest first, that was taken before the topics existed.
     package static func points(
         _ points: [RecoveryPoint],
         olderThan topics: Set<PurgedTopic>,
@@ -110,7 +110,7 @@ package struct SuspectObjects: Sendable {
         return older
     }
 
-    /// Those of the points that can be read, and name no suspect object.
+    /// The points among `ids` that can be read and name no suspect object.
     package func unaffected(
         of ids: [RecoveryPointID],
         in bucket: Bucket

@@ -4,35 +4,36 @@ import LogStorage
 import Platform
 import Synchronization
 
-/// What is in the cache, or why not.
+/// The result of a cache lookup.
 enum Cached<Value: Sendable>: Sendable {
     case ready(Value)
-    /// Ask again after this.
+    /// The lookup should be repeated after this download.
     case pending(DownloadCompletion)
     case failed(ObjectStoreError)
 }
 
 /// A node's downloads, in flight and finished, within one limit of bytes; it does no I/O.
 ///
-/// A download is reserved until it was used, so that readers cannot evict each other's blocks
-/// before anybody has read them. Reservations expire, because a reader may never come back.
-/// Read-ahead never takes the last quarter of the cache or the last half of the requests.
+/// A download is reserved until it is used, so that readers cannot evict each other's unread
+/// blocks. Reservations expire, because a reader may never come back. Read-ahead never takes the
+/// last quarter of the cache or the last half of the requests.
 ///
-/// Awaited downloads start before polled ones, and take the space of those that are finished. One
-/// polled download at a time is exempt from both, so that fetches that never wait make progress.
+/// Awaited downloads start before polled ones, and take the space of finished polled ones. One
+/// polled download at a time is exempt from both rules, so that fetches that never wait make
+/// progress.
 struct BlockCache: @unchecked Sendable {
-    // Unchecked: its one owner keeps it behind a lock.
+    // Unchecked: its one owner guards it with a lock.
 
-    /// What is known of an extent while it has a download.
+    /// The state of an extent while it has a download.
     struct Extent {
         var index: ExtentIndex?
-        /// They do not overlap.
+        /// The extent's downloads, which do not overlap.
         var downloads: [Download] = []
         /// How many bytes to read ahead of a reader in this extent.
         var window = 0
     }
 
-    /// Who looks something up.
+    /// The caller of a lookup.
     struct Reader {
         let stream: UInt64
         /// Whether it waits for the download after a miss.
@@ -40,13 +41,14 @@ struct BlockCache: @unchecked Sendable {
     }
 
     static let maxRequests = 32
-    /// Per queue.
+    /// The limit on downloads per queue.
     static let maxQueued = 128
     /// How long a polled download yields to awaited ones.
     static let polledDelay = Int64.milliseconds(100)
     static let demandLifetime = Int64.seconds(1)
     static let readAheadLifetime = Int64.seconds(10)
-    /// How long a failure is remembered once a reader has seen it, and before.
+    /// How long a failure is remembered after a reader has seen it; `failureLifetime` applies
+    /// before that.
     static let failureBackoff = Int64.seconds(1)
     static let failureLifetime = Int64.seconds(10)
 
@@ -78,7 +80,7 @@ struct BlockCache: @unchecked Sendable {
 
     // MARK: Lookups
 
-    /// An extent of about one block is downloaded whole with its index.
+    /// Looks up an extent's index; an extent of about one block is downloaded whole with it.
     mutating func index(
         of content: RemoteExtent.Content,
         for reader: Reader,
@@ -158,7 +160,7 @@ struct BlockCache: @unchecked Sendable {
         }
     }
 
-    /// The owner for slices that leave in a response; `nil` if they must be copied instead.
+    /// The owner for slices that are sent in a response; `nil` if they must be copied instead.
     ///
     /// A slice keeps its whole buffer alive, so at most half the limit is on loan.
     func lend(_ download: Download, _ block: RemoteBlock) -> Loan? {
@@ -184,10 +186,10 @@ struct BlockCache: @unchecked Sendable {
         return .pending(download.completion)
     }
 
-    /// The first of a queue that is too long for the request.
+    /// The head of the queue, if the queue is too long for the request.
     ///
-    /// The last places are for readers that have their index: it could be evicted while they wait
-    /// for a place, and then they would download nothing but indexes.
+    /// The last slots are reserved for readers that have their index. The index could be evicted
+    /// while they wait for a slot, and then they would download nothing but indexes.
     private func blocker(of request: DownloadRequest, in queue: [Download]) -> Download? {
         let places = Self.maxQueued - (request.index == nil ? Self.maxRequests : 0)
         return queue.count < places ? nil : queue.first
@@ -212,7 +214,9 @@ struct BlockCache: @unchecked Sendable {
 
     var readAheadLimit: Int { limit - limit / 4 }
 
-    /// - Returns: False if it would take space or a request from those who wait.
+    /// Starts a read-ahead download.
+    ///
+    /// - Returns: False if it would take space or a request from waiting readers.
     mutating func startReadAhead(_ request: DownloadRequest, stream: UInt64, now: Int64) -> Bool {
         expireReservations(now: now)
         let cost = request.range.count + Download.overhead
@@ -243,7 +247,7 @@ struct BlockCache: @unchecked Sendable {
         return started
     }
 
-    // One download of each kind may pass the limit. Otherwise a batch larger than the cache could
+    // One download of each kind may exceed the limit. Otherwise a batch larger than the cache could
     // never be read, and either kind could block the other.
 
     private func mayStart(polled next: Download, now: Int64) -> Bool {
@@ -264,7 +268,7 @@ struct BlockCache: @unchecked Sendable {
         return true
     }
 
-    /// Negative while a download passes the limit.
+    /// Negative while a download exceeds the limit.
     private var unreservedBytes: Int { limit - (bytes - evictable.bytes) }
 
     private var hasQueued: Bool { !awaitedQueue.isEmpty || !polledQueue.isEmpty }
@@ -317,7 +321,8 @@ struct BlockCache: @unchecked Sendable {
                 return readAhead.append(download, at: now)
             }
         case .failure(let error):
-            // Whoever needs one of its blocks asks for that block alone, and gets its own error.
+            // A reader that needs one of its blocks requests that block alone, and gets its own
+            // error.
             guard download.reservation != .readAhead else { return remove(download) }
             download.state = .failed(error, until: now + Self.failureLifetime)
             setCharge(Download.overhead, of: download)
@@ -360,7 +365,7 @@ struct BlockCache: @unchecked Sendable {
         if extents[content]?.downloads.isEmpty == true { extents[content] = nil }
     }
 
-    /// Only while the download is in no list.
+    /// Call it only while the download is in no list.
     private mutating func setCharge(_ charge: Int, of download: Download) {
         bytes += charge - download.charge
         countReserved(charge - download.charge, of: download)

@@ -28,7 +28,9 @@ package final class DownloadCompletion: Sendable {
         return token ?? 0
     }
 
-    /// - Returns: True if the waiter was not called, and now never is.
+    /// Removes a waiter.
+    ///
+    /// - Returns: True if the waiter was not called, and now never will be.
     @discardableResult
     package func forget(_ token: Int) -> Bool {
         state.withLock { state in
@@ -52,7 +54,7 @@ package final class DownloadCompletion: Sendable {
 
 /// One ranged GET within an extent: its index, some adjacent blocks, or all of it.
 struct DownloadRequest: Sendable {
-    /// What a response holds that has passed its checks.
+    /// The checked content of a response.
     struct Checked: Sendable {
         let index: ExtentIndex
         /// The requested blocks up to the first damaged one.
@@ -60,7 +62,7 @@ struct DownloadRequest: Sendable {
     }
 
     let content: RemoteExtent.Content
-    /// `nil` if the range begins with it.
+    /// The extent's index; `nil` if the range begins with it.
     let index: ExtentIndex?
     let range: Range<Int>
 
@@ -93,9 +95,10 @@ extension ObjectSource {
     }
 }
 
-/// A GET from its first mention until it is evicted; its blocks share one buffer, and go together.
+/// A GET from its request until its eviction; its blocks share one buffer, and are evicted
+/// together.
 final class Download: @unchecked Sendable {
-    // Unchecked: what changes is guarded by the lock around its `BlockCache`.
+    // Unchecked: its mutable state is guarded by the lock around its `BlockCache`.
 
     enum State {
         case queued
@@ -115,7 +118,7 @@ final class Download: @unchecked Sendable {
         case readAhead
     }
 
-    /// What an entry costs besides its bytes; it also bounds the number of entries.
+    /// The cost of an entry besides its bytes; it also bounds the number of entries.
     static let overhead = 512
 
     let request: DownloadRequest
@@ -125,9 +128,9 @@ final class Download: @unchecked Sendable {
     let completion = DownloadCompletion()
     var state = State.queued
     var reservation: Reservation?
-    /// The part of the object that it answers for; it ends before a damaged block.
+    /// The part of the object that this download covers; it ends before a damaged block.
     var range: Range<Int>
-    /// What it counts for in the cache.
+    /// The bytes that it is charged in the cache.
     var charge = 0
     /// The end of the last block that a fetch has seen.
     var servedEnd = 0

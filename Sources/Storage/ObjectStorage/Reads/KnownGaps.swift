@@ -3,8 +3,9 @@ import LogStorage
 
 /// Offsets at which fetches have found only gap batches in the bucket.
 ///
-/// A fetch starts again at its offset after each download. Without this it would need all blocks up
-/// to the next record in the cache at once. An extent's content never changes, so no entry goes stale.
+/// A fetch restarts at its offset after each download. Without this table it would need all blocks
+/// up to the next record in the cache at once. An extent's content never changes, so no entry goes
+/// stale.
 struct KnownGaps {
     private static let limit = 4_096
 

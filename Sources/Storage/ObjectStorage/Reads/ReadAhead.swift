@@ -3,14 +3,14 @@ import LogStorage
 
 /// Starts the downloads that a sequential reader will need next.
 ///
-/// The window grows with the bytes read, so that a look at a few records costs little. Requests grow
+/// The window grows with the bytes read, so that reading a few records costs little. Requests grow
 /// with the window, up to whole extents, because stores charge time and money per request.
 struct ReadAhead {
     /// Bytes of window per byte read.
     static let growth = 4
     static let maxWindow = 128 << 20
     static let maxRequestBytes = 32 << 20
-    /// Ahead of one reader, however small they are.
+    /// The limit on downloads ahead of one reader, however small they are.
     static let maxDownloads = 8
 
     private let stream: UInt64
@@ -104,7 +104,7 @@ struct ReadAhead {
         return (last ?? first).range.upperBound
     }
 
-    /// A small rest is not worth a request of its own.
+    /// Whether one request can take `bytes`; a small remainder is not worth its own request.
     private func fitsOneRequest(_ bytes: Int) -> Bool {
         bytes <= min(2 * requestBytes, largestRequest)
     }

@@ -4,7 +4,7 @@ import Platform
 
 /// The last missing or damaged object that a reader needed; the bucket reports other failures.
 struct ReadHealth {
-    /// A failure that no reader meets again for so long no longer counts.
+    /// A failure that no reader hits again for this long no longer counts.
     private static let lifetime = Int64.seconds(600)
 
     private var reported: (error: ObjectStoreError, time: Int64)?
@@ -23,7 +23,8 @@ struct ReadHealth {
         if reported?.error.object == object { reported = nil }
     }
 
-    /// Only the same bytes end a failure: another block of a damaged object proves nothing.
+    /// Only a successful read of the same bytes ends a failure; another block of a damaged object
+    /// proves nothing.
     mutating func record(
         _ result: Result<DownloadRequest.Checked, ObjectStoreError>,
         of request: DownloadRequest

@@ -12,7 +12,7 @@ package struct RemoteFetch: Sendable {
         case failed(ObjectStoreError)
     }
 
-    /// From the one that holds the first offset on.
+    /// The extents, starting with the one that holds the first offset.
     let extents: ArraySlice<RemoteExtent>
     let offsets: Range<Offset>
     let epochs: LeaderEpochs
@@ -44,7 +44,7 @@ package struct RemoteFetch: Sendable {
 
 /// The batches that a ``RemoteFetch`` has found so far, as runs of adjacent bytes.
 struct FetchedBatches {
-    /// Fewer bytes are copied, rather than keep a download's buffer while they are sent.
+    /// Smaller results are copied, which avoids retaining a download's buffer while they are sent.
     private static let copiedBytes = 64 << 10
 
     private let fetch: RemoteFetch
@@ -52,9 +52,9 @@ struct FetchedBatches {
     private var count = 0
     private var mayShare = true
     private var endOfRecords: Offset
-    /// Whether it has come to a batch with records, even one that did not fit.
+    /// Whether the read has reached a batch with records, even one that did not fit.
     private(set) var hasMetRecord = false
-    /// Where the read goes on; beyond `endOfRecords` after gaps.
+    /// The offset at which the read continues; beyond `endOfRecords` after gaps.
     private(set) var next: Offset
 
     init(for fetch: RemoteFetch) {
@@ -100,7 +100,7 @@ struct FetchedBatches {
         return true
     }
 
-    /// Where there were only gaps, one gap batch stands for them (decision 31).
+    /// The batches; if there were only gaps, one gap batch that covers them (decision 31).
     var result: ReadBatches {
         guard count > 0 else {
             guard !hasMetRecord, next > endOfRecords,

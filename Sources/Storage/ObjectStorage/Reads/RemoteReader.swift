@@ -6,8 +6,8 @@ import Synchronization
 
 /// Reads checked batches from the bucket through a bounded cache; one per node, for any thread.
 ///
-/// A fetch never waits here: it gets what is cached, or a download to wait for as long as it likes.
-/// Each block is requested once, however many wait for it.
+/// A fetch never waits here: it gets the cached batches, or a download that it may wait for. Each
+/// block is requested once, however many readers wait for it.
 package final class RemoteReader: Sendable {
     private struct State {
         var cache: BlockCache
@@ -16,14 +16,14 @@ package final class RemoteReader: Sendable {
         var gaps = KnownGaps()
     }
 
-    /// Stands for all reads but fetches.
+    /// The reader for everything except fetches.
     private static let background = BlockCache.Reader(stream: .max, waits: true)
     private static let spacePollInterval = Int64.milliseconds(100)
     private static let longestWait = Int64.seconds(1)
 
     private let store: any ObjectSource
     private let loop: EventLoop
-    /// Downloads are checked and searched here.
+    /// The worker that checks and searches downloads.
     let worker: Worker
     private let state: Mutex<State>
     private let fetchedBytes: Counter
@@ -68,14 +68,14 @@ package final class RemoteReader: Sendable {
         return state.withLock { $0.health.failure(at: now) }
     }
 
-    /// For the caller who knows that the extent it could not read is still part of the log.
+    /// Reports a failed read; call it only if the extent is known to be still part of the log.
     package func report(_ error: ObjectStoreError) {
         errors.increment()
         let now = now
         state.withLock { $0.health.report(error, at: now) }
     }
 
-    /// For an object that is intact again, or no longer needed.
+    /// Clears the failure of an object that is intact again, or no longer needed.
     package func forgetFailure(of object: ObjectName) {
         state.withLock { $0.health.forget(object) }
     }
@@ -101,7 +101,7 @@ package final class RemoteReader: Sendable {
             }
             let next = found.next
             if found.hasMetRecord {
-                // What follows is left to the read-ahead, whose requests are larger.
+                // Leave uncached blocks to the read-ahead, whose requests are larger.
                 guard state.withLock({ $0.cache.holds(next, of: content) }) else { break }
             } else if let known = state.withLock({ $0.gaps.end(ofGapAt: next, in: content) }) {
                 found.skip(to: min(known, end))

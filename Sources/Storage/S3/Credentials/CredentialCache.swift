@@ -1,6 +1,6 @@
 import Platform
 
-/// Why there are no credentials; never a secret.
+/// Why there are no credentials; it never contains a secret.
 struct CredentialError: Error {
     /// Whether another attempt may succeed without an operator.
     var isTransient = false
@@ -15,19 +15,21 @@ protocol CredentialLoader: Sendable {
 actor CredentialCache: LoopActor {
     private struct Entry {
         let credentials: Credentials
-        /// Monotonic: from then on a request starts a renewal.
+        /// The monotonic time from which a request starts a renewal.
         var renewal: Int64
-        /// Monotonic: from then on a request waits for it.
+        /// The monotonic time from which a request waits for the renewal.
         var expiry: Int64
     }
 
     private typealias Outcome = Result<Credentials, CredentialError>
 
-    /// Credentials are renewed so long before they expire, or else after half of their lifetime.
+    /// Credentials are renewed this long before they expire, but not before half of their lifetime.
     static let renewalLead = Int64.seconds(900)
-    /// For credentials without an expiration: a profile's file may be rewritten.
+    /// The reload interval for credentials without an expiration, since a profile's file may be
+    /// rewritten.
     static let reloadInterval = Int64.seconds(60)
-    /// Between two loads while there are usable credentials, and while there are none.
+    /// The pause between two loads while there are usable credentials; `failureBackoff` applies
+    /// while there are none.
     static let renewalBackoff = Int64.seconds(10)
     static let failureBackoff = Int64.seconds(1)
     private static let log = Logger("s3")
@@ -59,7 +61,7 @@ actor CredentialCache: LoopActor {
         }.get()
     }
 
-    /// The store has refused these credentials, so the next request waits for new ones.
+    /// Drops credentials that the store has refused, so that the next request waits for new ones.
     func invalidate(_ credentials: Credentials) {
         if entry?.credentials == credentials { entry = nil }
     }
@@ -96,7 +98,7 @@ actor CredentialCache: LoopActor {
         guard let expiration = credentials.expiration else {
             return Entry(credentials: credentials, renewal: now + Self.reloadInterval, expiry: .max)
         }
-        // Credentials that seem expired are tried: this machine's clock may be the wrong one.
+        // Credentials that seem expired are still tried, because this machine's clock may be wrong.
         let milliseconds = min(max(0, expiration - loop.clock.wallMilliseconds), 7 * 86_400_000)
         let lifetime = max(.milliseconds(milliseconds), Self.renewalBackoff)
         return Entry(
