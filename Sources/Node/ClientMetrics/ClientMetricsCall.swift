@@ -5,17 +5,24 @@ import NodeCore
 import Platform
 
 /// A client instance as the console shows it.
-///
-///     id | client id, software, its version, principal, host as short texts | port u16 | state u8
-///     | error i16 | age in ms i64 | interval in ms i32 | series i32 | values u16, and for each its
-///     name, topic and attributes as short texts | is counter u8 | the bits of a double u64
-package struct ClientReport: Equatable, Sendable {
-    package enum State: UInt8, Sendable { case pushing, refused, unresponsive, closed }
+package struct ClientReport: Equatable, Sendable, BinaryCodable {
+    package enum State: UInt8, Sendable, BinaryCodable {
+        case pushing, refused, unresponsive, closed
+    }
 
-    package struct Value: Equatable, Sendable {
+    package struct Value: Equatable, Sendable, BinaryCodable {
         package let key: SeriesKey
         package let isCounter: Bool
         package let value: Double
+
+        package static let layout = Layout(
+            { Self(key: SeriesKey(name: $0, topic: $1, attributes: $2), isCounter: $3, value: $4) },
+            fields: Field(\.key.name, as: .shortText),
+            Field(\.key.topic, as: .shortText),
+            Field(\.key.attributes, as: .shortText),
+            Field(\.isCounter, as: .nonZero),
+            Field(\.value)
+        )
     }
 
     package let id: KafkaUUID
@@ -29,6 +36,33 @@ package struct ClientReport: Equatable, Sendable {
     /// Sorted; empty in a list of all instances.
     package private(set) var values: [Value] = []
 
+    package static let layout = Layout(
+        Self.init,
+        fields: Field(\.id),
+        Field(\.origin, as: origin),
+        Field(\.state),
+        Field(\.error, as: .anyErrorCode),
+        Field(\.ageMilliseconds),
+        Field(\.intervalMilliseconds),
+        Field(\.seriesCount),
+        Field(\.values, as: .list(Value.layout, count: .uint16))
+    )
+
+    /// A node's response to a ``ClientMetricsCall``.
+    package static let listLayout = Layout<[Self]>.repeated(layout).version(1)
+
+    private static let origin = Layout(
+        ClientOrigin.init(clientID:softwareName:softwareVersion:principal:host:port:),
+        fields: Field(\.clientID, as: .shortText),
+        Field(\.softwareName, as: .shortText),
+        Field(\.softwareVersion, as: .shortText),
+        Field(\.principal, as: .shortText),
+        Field(\.host, as: .shortText),
+        Field(\.port)
+    )
+}
+
+extension ClientReport {
     init(_ id: KafkaUUID, _ instance: ClientTable.Instance, at now: Int64, withValues: Bool) {
         (self.id, origin, error) = (id, instance.origin, instance.error)
         state =
@@ -43,61 +77,18 @@ package struct ClientReport: Equatable, Sendable {
             Value(key: $0.key, isCounter: $0.value.kind != .gauge, value: $0.value.value)
         }
     }
-
-    fileprivate func write(to writer: inout ByteWriter) {
-        writer.write(id)
-        for text in origin.texts { writer.write(shortText: text) }
-        writer.write(origin.port)
-        writer.write(state.rawValue)
-        writer.write(error.rawValue)
-        writer.write(ageMilliseconds)
-        writer.write(intervalMilliseconds)
-        writer.write(seriesCount)
-        writer.write(UInt16(values.count))
-        for value in values {
-            for text in [value.key.name, value.key.topic, value.key.attributes] {
-                writer.write(shortText: text)
-            }
-            writer.write(UInt8(value.isCounter ? 1 : 0))
-            writer.write(value.value.bitPattern)
-        }
-    }
-
-    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
-        id = try reader.readUUID()
-        origin = ClientOrigin(
-            clientID: try reader.readShortText(),
-            softwareName: try reader.readShortText(),
-            softwareVersion: try reader.readShortText(),
-            principal: try reader.readShortText(),
-            host: try reader.readShortText(),
-            port: try reader.read()
-        )
-        let raw: UInt8 = try reader.read()
-        guard let known = State(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        state = known
-        error = ErrorCode(rawValue: try reader.read()) ?? .unknownServerError
-        (ageMilliseconds, intervalMilliseconds) = (try reader.read(), try reader.read())
-        seriesCount = try reader.read()
-        for _ in 0..<(try reader.read(UInt16.self)) {
-            let key = SeriesKey(
-                name: try reader.readShortText(),
-                topic: try reader.readShortText(),
-                attributes: try reader.readShortText()
-            )
-            let isCounter = try reader.read(UInt8.self) != 0
-            let value = Double(bitPattern: try reader.read())
-            values.append(Value(key: key, isCounter: isCounter, value: value))
-        }
-    }
 }
 
 /// Gives the console of any node the instances that push to this one.
 ///
-/// The request is empty for all instances, or the id of one for its values too. The response is
-/// version u8 = 1, then reports to its end.
+/// The request is empty for all instances, or the id of one for its values too. Workers encode
+/// and decode the response, a ``ClientReport/listLayout``.
 package struct ClientMetricsCall: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.clientMetrics]
+    package static let call = NodeCall(
+        .clientMetrics,
+        request: .trailing(KafkaUUID.layout).ignoringTrailingBytes,
+        response: .rest
+    )
 
     private let receiver: ClientMetricsReceiver
     private let worker: Worker
@@ -107,33 +98,12 @@ package struct ClientMetricsCall: NodeCallHandler {
         self.worker = worker
     }
 
-    package static func request(for id: KafkaUUID?) -> ByteSlice {
-        var writer = ByteWriter(capacity: 16)
-        if let id { writer.write(id) }
-        return writer.finishContiguous()
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { id, _ in await respond(to: id) }]
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        var reader = ByteReader(call.payload)
-        let id = try? reader.readUUID()
-        guard call.payload.isEmpty || id != nil else { return nil }
-        return await worker.run { [receiver] in Self.encoded(receiver.reports(of: id)) }
-    }
-
-    static func encoded(_ reports: [ClientReport]) -> ByteSlice {
-        var writer = ByteWriter(capacity: 1 + 256 * reports.count)
-        writer.write(UInt8(1))
-        for report in reports { report.write(to: &writer) }
-        return writer.finishContiguous()
-    }
-
-    package static func reports(in response: ByteSlice) throws(MalformedBytes) -> [ClientReport] {
-        var reader = ByteReader(response)
-        let version: UInt8 = try reader.read()
-        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
-        var reports: [ClientReport] = []
-        while reader.remaining > 0 { reports.append(try ClientReport(from: &reader)) }
-        return reports
+    package func respond(to id: KafkaUUID?) async -> ByteSlice {
+        await worker.run { [receiver] in ClientReport.listLayout.encode(receiver.reports(of: id)) }
     }
 }
 
@@ -147,5 +117,15 @@ extension ClientMetricsReceiver {
                     < ($1.key.clientID, $1.key.id.high, $1.key.id.low, $1.key.principal)
             }
             .map { ClientReport($0.key.id, $0.value, at: now, withValues: id != nil) }
+    }
+}
+
+extension ClientMetricsCall {
+    static func encoded(_ reports: [ClientReport]) -> ByteSlice {
+        ClientReport.listLayout.encode(reports)
+    }
+
+    static func reports(in response: ByteSlice) throws -> [ClientReport] {
+        try ClientReport.listLayout.decode(response)
     }
 }

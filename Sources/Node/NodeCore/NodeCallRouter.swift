@@ -1,47 +1,65 @@
 import Bytes
 import Synchronization
 
-/// A request from another node.
-package struct NodeCall: Sendable {
-    package let operation: NodeOperation
-    package let payload: ByteSlice
-    package let sender: Int32
+/// A service that other nodes call.
+package protocol NodeCallHandler: Sendable {
+    /// One per call, from ``NodeCall/route(to:)``.
+    var routes: [any NodeCallRoute] { get }
+}
 
-    package init(operation: NodeOperation, payload: ByteSlice, sender: Int32) {
-        self.operation = operation
-        self.payload = payload
-        self.sender = sender
+/// A call, with the function that responds to it on this node.
+package protocol NodeCallRoute: Sendable {
+    associatedtype Request
+    associatedtype Response
+
+    var call: NodeCall<Request, Response> { get }
+    var respond: NodeCall<Request, Response>.Responder { get }
+}
+
+extension NodeCallRoute {
+    fileprivate var operation: NodeOperation { call.operation }
+
+    /// The encoded response; `nil` refuses the call, as for a malformed request.
+    package func serve(_ payload: ByteSlice, from sender: Int32) async -> ByteSlice? {
+        guard let request = try? call.request.decode(payload),
+            let response = await respond(request, sender)
+        else { return nil }
+        return call.response.encode(response)
     }
 }
 
-/// A service that other nodes call.
-package protocol NodeCallHandler: Sendable {
-    static var operations: [NodeOperation] { get }
+extension NodeCall {
+    /// Runs on the first event loop; `nil` refuses the call.
+    package typealias Responder = @Sendable (Request, _ sender: Int32) async -> Response?
 
-    /// Called on the first event loop; `nil` refuses the call.
-    func serve(_ call: NodeCall) async -> ByteSlice?
+    private struct Route: NodeCallRoute {
+        let call: NodeCall
+        let respond: Responder
+    }
+
+    package func route(to respond: @escaping Responder) -> any NodeCallRoute {
+        Route(call: self, respond: respond)
+    }
 }
 
 /// Passes each call from another node to the service that has registered its operation.
 package final class NodeCallRouter: Sendable {
-    private let handlers = Mutex<[NodeOperation: any NodeCallHandler]>([:])
+    private let routes = Mutex<[NodeOperation: any NodeCallRoute]>([:])
 
     package init() {}
 
     /// Until then the handler's operations are refused.
-    package func register<Handler: NodeCallHandler>(_ handler: Handler) {
-        handlers.withLock { handlers in
-            for operation in Handler.operations {
-                let earlier = handlers.updateValue(handler, forKey: operation)
-                precondition(earlier == nil, "\(operation) is registered twice")
-            }
+    package func register(_ handler: some NodeCallHandler) {
+        for route in handler.routes {
+            let earlier = routes.withLock { $0.updateValue(route, forKey: route.operation) }
+            precondition(earlier == nil, "\(route.operation) is registered twice")
         }
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        await handlers.withLock { $0[call.operation] }?.serve(call)
+    package func route(of operation: NodeOperation) -> (any NodeCallRoute)? {
+        routes.withLock { $0[operation] }
     }
 
     /// Ends the reference cycles through handlers that make calls themselves.
-    package func removeAll() { handlers.withLock { $0 = [:] } }
+    package func removeAll() { routes.withLock { $0 = [:] } }
 }

@@ -2,9 +2,7 @@ import Bytes
 import KafkaProtocol
 
 /// Names a partition to another node; a topic of the same name may have had another group.
-///
-///     group u64, partition i32, topic as the remaining bytes
-package struct PartitionReference: Sendable, Equatable {
+package struct PartitionReference: Sendable, Equatable, BinaryCodable {
     package let id: TopicPartition
     package let groupID: UInt64
 
@@ -13,18 +11,17 @@ package struct PartitionReference: Sendable, Equatable {
         self.groupID = groupID
     }
 
-    package func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 300)
-        writer.write(groupID)
-        writer.write(id.partition)
-        writer.write(utf8: id.topic)
-        return writer.finishContiguous()
-    }
+    package static let layout = Layout(
+        { Self(TopicPartition(topic: $2, partition: $1), groupID: $0) },
+        fields: Field(\.groupID),
+        Field(\.id.partition),
+        Field(\.id.topic, as: topic)
+    )
 
-    package init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        groupID = try reader.read()
-        let partition: Int32 = try reader.read()
-        id = TopicPartition(topic: try reader.readUTF8(reader.remaining), partition: partition)
+    /// The remaining bytes.
+    private static let topic = Layout<String>(minimumSize: 0) { topic, writer in
+        writer.write(utf8: topic)
+    } read: { (reader) throws(MalformedBytes) in
+        try reader.readUTF8(reader.remaining)
     }
 }

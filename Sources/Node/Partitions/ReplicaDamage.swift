@@ -8,16 +8,20 @@ import RaftRuntime
 /// Leadership moves only to a replica with fewer damaged offsets, so it settles even when all
 /// replicas are damaged.
 extension PartitionShard {
+    package static let damageCall = NodeCall(
+        .replicaDamage,
+        request: PartitionReference.layout,
+        response: Int64.layout.ignoringTrailingBytes
+    )
+
     /// The number of damaged offsets that another node's replica knows of; `nil` without a
     /// response.
     package func damagedOffsets(of partition: Partition, on node: Int32) async -> Int64? {
-        let request = PartitionReference(partition.id, groupID: partition.groupID).encoded()
+        let request = PartitionReference(partition.id, groupID: partition.groupID)
         guard environment.logFormat() != .initial, let calls = environment.calls(),
-            calls.livePeers[node] != nil,
-            let response = try? await calls.call(node, .replicaDamage, request, within: .seconds(1))
+            calls.livePeers[node] != nil
         else { return nil }
-        var reader = ByteReader(response)
-        return try? reader.readInt64()
+        return try? await calls.send(Self.damageCall, request, to: node, within: .seconds(1))
     }
 
     /// Whether the node's replica would hand leadership straight back to this one.

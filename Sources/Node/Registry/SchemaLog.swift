@@ -9,19 +9,23 @@ import RaftRuntime
 import Synchronization
 
 /// Reads `_schemas` and appends to it, through its leader on this node or another.
-///
-///     call      Raft group u64, offset i64, epoch of the batch before it i32, then
-///               to read: whether to confirm the leadership u8; to append: the batch
-///     response  status u8, error i16, the log's end i64, batches
 package final class SchemaLog: NodeCallHandler {
     /// Where a reader stands.
-    struct Position: Sendable, Equatable {
+    struct Position: Sendable, Equatable, BinaryCodable {
         let groupID: UInt64
         var offset: Int64 = 0
+        /// Of the batch before the offset.
         var epoch: Int32 = -1
+
+        static let layout = Layout(
+            Self.init,
+            fields: Field(\.groupID),
+            Field(\.offset, as: .standard.nonNegative),
+            Field(\.epoch)
+        )
     }
 
-    struct Response: Sendable {
+    struct Response: Sendable, BinaryCodable {
         enum Status: UInt8 {
             case done
             /// For a read, the log no longer has what was read before; for an append, it has more.
@@ -38,9 +42,32 @@ package final class SchemaLog: NodeCallHandler {
         var error = ErrorCode.none
         var end: Int64 = 0
         var batches = ByteSlice()
+
+        static let layout = Layout(
+            { Self(status: Status(rawValue: $0) ?? .unknown, error: $1, end: $2, batches: $3) },
+            fields: Field(\.status.rawValue),
+            Field(\.error, as: .anyErrorCode),
+            Field(\.end),
+            Field(\.batches, as: .rest)
+        )
     }
 
-    package static let operations: [NodeOperation] = [.readSchemas, .appendSchemas]
+    /// The flag asks the leader to confirm its leadership.
+    private static let readCall = NodeCall(
+        .readSchemas,
+        request: .pair(Position.layout, flag),
+        response: Response.layout
+    )
+    /// The bytes are the batch.
+    private static let appendCall = NodeCall(
+        .appendSchemas,
+        request: .pair(Position.layout, .rest),
+        response: Response.layout
+    )
+    private static let flag = Layout<ByteSlice>.rest.map(
+        { $0.array != [0] },
+        encoding: { ByteSlice([$0 ? 1 : 0]) }
+    )
     private static let timeoutMilliseconds: Int32 = 3_000
     private static let readBytes = 1 << 20
 
@@ -60,88 +87,73 @@ package final class SchemaLog: NodeCallHandler {
             return Response(status: .done, end: position.offset)
         }
         #endif
-        return await call(.readSchemas, at: position, ByteSlice([confirms ? 1 : 0]))
+        guard let leader else { return Self.noLeader }
+        guard leader != environment.leaders.nodeID else {
+            return await Self.read(from: position, confirms: confirms, on: shard(of: position))
+        }
+        return await send(Self.readCall, (position, confirms), to: leader)
     }
 
     /// Appends only if the log ends at `position`, so that a decision holds for the state it was made on.
     func append(_ batch: RecordBatch, at position: Position) async -> Response {
-        await call(.appendSchemas, at: position, batch.bytes)
-    }
-
-    private func call(
-        _ operation: NodeOperation,
-        at position: Position,
-        _ rest: ByteSlice
-    ) async -> Response {
-        let image = environment.published.current
-        guard let partition = image.topic(SchemasTopic.name)?.partitions.first,
-            let leader = environment.leaders.leader(of: partition, in: image)
-        else { return Response(status: .refused, error: .leaderNotAvailable) }
+        guard let leader else { return Self.noLeader }
         guard leader != environment.leaders.nodeID else {
-            return await perform(operation, at: position, rest)
+            return await appendHere(batch.bytes, at: position)
         }
-        var out = ByteWriter(capacity: 32)
-        out.write(position.groupID)
-        out.write(position.offset)
-        out.write(position.epoch)
-        out.write(rest)
-        do {
-            var reader = ByteReader(
-                try await environment.calls()?.call(
-                    leader,
-                    operation,
-                    out.finish(),
-                    within: .milliseconds(Int64(Self.timeoutMilliseconds) + 500)
-                ) ?? ByteSlice()
-            )
-            return Response(
-                status: Response.Status(rawValue: try reader.read()) ?? .unknown,
-                error: ErrorCode(rawValue: try reader.read()) ?? .unknownServerError,
-                end: try reader.read(),
-                batches: try reader.readSlice(reader.remaining)
-            )
-        } catch {
-            return Response(status: .unknown, error: .leaderNotAvailable)
+        return await send(Self.appendCall, (position, batch.bytes), to: leader)
+    }
+
+    private var leader: Int32? {
+        let image = environment.published.current
+        return image.topic(SchemasTopic.name)?.partitions.first.flatMap {
+            environment.leaders.leader(of: $0, in: image)
         }
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        var reader = ByteReader(call.payload)
-        guard let groupID = try? reader.read(UInt64.self),
-            let offset = try? reader.read(Int64.self),
-            let epoch = try? reader.read(Int32.self), offset >= 0
-        else { return nil }
-        let response = await perform(
-            call.operation,
-            at: Position(groupID: groupID, offset: offset, epoch: epoch),
-            call.payload.dropFirst(reader.position)
-        )
-        var out = ByteWriter(capacity: 16)
-        out.write(response.status.rawValue)
-        out.write(response.error.rawValue)
-        out.write(response.end)
-        out.write(response.batches)
-        return out.finishContiguous()
+    private func shard(of position: Position) -> PartitionShard {
+        shards[Placement.loop(of: position.groupID, of: shards.count)]
     }
 
-    private func perform(
-        _ operation: NodeOperation,
-        at position: Position,
-        _ rest: ByteSlice
+    private func send<Request>(
+        _ call: NodeCall<Request, Response>,
+        _ request: Request,
+        to leader: Int32
     ) async -> Response {
-        let shard = shards[Placement.loop(of: position.groupID, of: shards.count)]
-        guard operation == .appendSchemas else {
-            return await Self.read(from: position, confirms: rest.array != [0], on: shard)
-        }
-        guard let batch = try? RecordBatch.validated(rest.copied()) else {
+        let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
+        let response = try? await environment.calls()?.send(
+            call,
+            request,
+            to: leader,
+            within: timeout
+        )
+        return response ?? Response(status: .unknown, error: .leaderNotAvailable)
+    }
+
+    package var routes: [any NodeCallRoute] {
+        [
+            Self.readCall.route { request, _ in
+                let (position, confirms) = request
+                return await Self.read(
+                    from: position,
+                    confirms: confirms,
+                    on: self.shard(of: position)
+                )
+            },
+            Self.appendCall.route { request, _ in await self.appendHere(request.1, at: request.0) },
+        ]
+    }
+
+    private func appendHere(_ bytes: ByteSlice, at position: Position) async -> Response {
+        guard let batch = try? RecordBatch.validated(bytes.copied()) else {
             return Response(status: .refused, error: .invalidRecord)
         }
-        let response = await Self.append(batch, at: position, on: shard)
+        let response = await Self.append(batch, at: position, on: shard(of: position))
         let wasContended = isContended.exchange(response.status == .mismatch, ordering: .relaxed)
         return wasContended && response.status == .done
             ? .init(status: .doneBeforeOthers) : response
     }
 
+    private static let noLeader = Response(status: .refused, error: .leaderNotAvailable)
     private static let notLeader = Response(status: .refused, error: .notLeaderOrFollower)
 
     private static func led(_ groupID: UInt64, on shard: isolated PartitionShard) -> Partition? {

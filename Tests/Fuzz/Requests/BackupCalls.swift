@@ -14,7 +14,7 @@ enum BackupCalls {
             let again = try? LostObjectsCall.Message(decoding: message.encoded())
             require(again == message, "\(message) decodes otherwise")
         }
-        _ = try? PointStatus(decoding: payload, now: 0)
+        _ = try? PointStatus(decoding: payload)
     }
 
     static var seeds: [FuzzProgram.Seed] {

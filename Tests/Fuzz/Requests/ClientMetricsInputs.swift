@@ -18,8 +18,8 @@ enum ClientMetricsInputs {
             }
         }
         // Text that is not UTF-8 grows when it is repaired, and may then be cut.
-        if payload.count < 20_000, let reports = try? ClientMetricsCall.reports(in: payload) {
-            let again = try? ClientMetricsCall.reports(in: ClientMetricsCall.encoded(reports))
+        if payload.count < 20_000, let reports = try? ClientReport.listLayout.decode(payload) {
+            let again = try? ClientReport.listLayout.decode(ClientReport.listLayout.encode(reports))
             require(again?.map(\.id) == reports.map(\.id), "\(reports)")
         }
     }
@@ -50,7 +50,7 @@ enum ClientMetricsInputs {
         let report = ClientReport(.zero, instance, at: 0, withValues: true)
         return [
             ("client-metrics", [kind] + field(1, field(2, gauge + sum))),
-            ("client-reports", [kind] + ClientMetricsCall.encoded([report]).array),
+            ("client-reports", [kind] + ClientReport.listLayout.encode([report]).array),
         ]
     }
 }

@@ -40,8 +40,13 @@ enum ConsoleCalls {
         if let report = try? NodeMirrorReport(decoding: payload) {
             require((try? NodeMirrorReport(decoding: report.encoded())) == report, "\(report)")
         }
-        if let imports = try? GroupImport.decode(payload) {
-            require((try? GroupImport.decode(GroupImport.encode(imports))) == imports, "\(imports)")
+        if let imports = try? PositionImporter.call.request.decode(payload) {
+            require(
+                (try? PositionImporter.call.request.decode(
+                    PositionImporter.call.request.encode(imports)
+                )) == imports,
+                "\(imports)"
+            )
         }
         if let asked = try? WaitingJobsCall.Request(decoding: payload) {
             require((try? WaitingJobsCall.Request(decoding: asked.encoded())) == asked, "\(asked)")

@@ -18,8 +18,9 @@ enum StatisticsCalls {
         if let page = try? GroupPage(decoding: payload) {
             require((try? GroupPage(decoding: page.encoded())) == page, "\(page) decodes otherwise")
         }
-        if let replicas = try? SurvivingReplica.decode(payload) {
-            let again = try? SurvivingReplica.decode(SurvivingReplica.encode(replicas))
+        let survivors = SurvivingReplicaService.call.response
+        if let replicas = try? survivors.decode(payload) {
+            let again = try? survivors.decode(survivors.encode(replicas))
             require(again == replicas, "\(replicas) decode otherwise")
         }
         if let status = try? NodeStatus(decoding: payload) {
@@ -33,9 +34,9 @@ enum StatisticsCalls {
 
     private static func check<Item: StatisticsItem & Equatable>(_: Item.Type, _ payload: ByteSlice)
     {
-        guard let items = try? Item.decode(payload, count: 2) else { return }
+        guard let items = try? Item.list(count: 2).decode(payload) else { return }
         require(
-            (try? Item.decode(Item.encode(items), count: 2)) == items,
+            (try? Item.list(count: 2).decode(Item.encode(items))) == items,
             "\(items) decode otherwise"
         )
     }

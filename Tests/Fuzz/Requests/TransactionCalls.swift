@@ -15,14 +15,15 @@ enum TransactionCalls {
     static func check(_ payload: ByteSlice) {
         check(VerificationRequest.self, payload)
         check(MarkerRequest.self, payload)
-        if let errors = PartitionsCall.errors(in: payload, count: payload.count / 2) {
-            require(PartitionsCall.encode(errors: errors) == payload, "\(errors) encode otherwise")
+        let response = MarkerRequest.call.response
+        if let errors = try? response.decode(payload) {
+            require(response.encode(errors) == payload, "\(errors) encode otherwise")
         }
     }
 
-    private static func check(_ type: (some PartitionsRequest).Type, _ payload: ByteSlice) {
-        guard let requests = try? PartitionsCall.decode(type, from: payload) else { return }
-        require(PartitionsCall.encode(requests) == payload, "\(requests) encode otherwise")
+    private static func check<Request: PartitionsRequest>(_: Request.Type, _ payload: ByteSlice) {
+        guard let requests = try? Request.call.request.decode(payload) else { return }
+        require(Request.call.request.encode(requests) == payload, "\(requests) encode otherwise")
     }
 
     static var seeds: [FuzzProgram.Seed] {
@@ -39,8 +40,12 @@ enum TransactionCalls {
             partitions: [.init(partition: partition, leaderEpoch: 2)]
         )
         return [
-            ("call-verify", [kind] + PartitionsCall.encode([verification, verification]).array),
-            ("call-markers", [kind] + PartitionsCall.encode([marker, marker]).array),
+            (
+                "call-verify",
+                [kind]
+                    + VerificationRequest.call.request.encode([verification, verification]).array
+            ),
+            ("call-markers", [kind] + MarkerRequest.call.request.encode([marker, marker]).array),
         ]
     }
 }

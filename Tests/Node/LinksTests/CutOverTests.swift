@@ -4,6 +4,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaProtocol
 import KafkaWire
+import NodeCore
 import Platform
 import Testing
 
@@ -181,6 +182,9 @@ import Testing
             wasPrimary: true
         )
         let imports = [GroupImport(group: "g", isShareGroup: true, offsets: [offset])]
-        #expect(try GroupImport.decode(GroupImport.encode(imports)) == imports)
+        #expect(
+            try PositionImporter.call.request.decode(PositionImporter.call.request.encode(imports))
+                == imports
+        )
     }
 }

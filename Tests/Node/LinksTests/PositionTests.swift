@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol

@@ -217,15 +217,13 @@ actor Cut: LoopActor {
         guard node != nodeID else { return await participant.serve(request) }
         guard let calls = environment.calls() else { return .failed("it cannot be reached") }
         do {
-            let bytes = try await calls.call(
-                node,
-                .cutStep,
-                request.encoded(),
-                within: Self.callTimeout
-            )
-            return (try? CutResponse(decoding: bytes)) ?? .failed("its response is malformed")
+            let call = RecoveryPointService.cutCall
+            return try await calls.send(call, request, to: node, within: Self.callTimeout)
         } catch {
-            guard case .refused = error else { return .failed("it did not respond (\(error))") }
+            guard case .failed(let cause) = error else {
+                return .failed("its response is malformed")
+            }
+            guard cause == .refused else { return .failed("it did not respond (\(cause))") }
             return .failed("it is starting or stopping, or has no object.store.url")
         }
     }

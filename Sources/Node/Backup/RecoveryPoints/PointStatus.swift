@@ -1,61 +1,56 @@
 import Admin
 import Bytes
 import ClusterMetadata
+import NodeCore
 
 /// A node's request to the metadata leader about recovery points.
-///
-///     kind u8, then for 3 a cut id
-enum PointRequest: Sendable, Equatable {
+enum PointRequest: Sendable, Equatable, BinaryCodable {
     case status
     /// Asks for a point whose cut begins after this request.
     case newPoint
     /// Repeats that, with the ``PointStatus/lastCut`` of its response.
     case point(after: CutID)
 
-    func encoded() -> ByteSlice {
-        var out = ByteWriter(capacity: 16)
-        switch self {
-        case .status: out.write(UInt8(1))
-        case .newPoint: out.write(UInt8(2))
-        case .point(let cut):
-            out.write(UInt8(3))
-            cut.write(to: &out)
-        }
-        return out.finishContiguous()
-    }
-
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        switch try reader.read(UInt8.self) {
-        case 1: self = .status
-        case 2: self = .newPoint
-        case 3: self = .point(after: try CutID(from: &reader))
-        case let kind: throw .unsupportedVersion(Int16(kind))
-        }
-    }
+    static let layout = Layout<Self>(cases: [
+        Case(1, .status),
+        Case(2, .newPoint),
+        Case(3, Self.point) { if case .point(let cut) = $0 { cut } else { nil } },
+    ]).ignoringTrailingBytes
 }
 
 /// What the metadata leader knows of recovery points; the other nodes keep a copy.
-///
-///     last cut, then each after a flag:
-///     newest: cut id, age in nanoseconds i64, id text, time, topics, tiered topics, bytes i64 each
-///     failure: cut id, reason text
-///     collection failure text
-///     the newest point's defect text, which release 0.2.0 neither sends nor reads
-struct PointStatus: Sendable, Equatable {
-    struct Newest: Sendable, Equatable {
+struct PointStatus: Sendable, Equatable, BinaryCodable {
+    struct Newest: Sendable, Equatable, BinaryCodable {
         /// The lowest id for a point that was found in the bucket.
         let cut: CutID
         /// When the cut began, by this node's monotonic clock.
-        let began: Int64
+        var began: Int64
         let summary: RecoveryPointSummary
         /// Why it does not restore all of its records.
         var defect: String?
+
+        static let layout = Layout(
+            { Self(cut: $0, began: -$1, summary: $2) },
+            fields: Field(\.cut),
+            Field({ max(0, -$0.began) }, as: Int64.layout.within(0..<1 << 62)),
+            Field(\.summary, as: summary)
+        )
+
+        private static let summary = Layout(
+            RecoveryPointSummary.init(id:time:topics:tieredTopics:byteCount:),
+            fields: Field(\.id),
+            Field(\.time),
+            Field(\.topics, as: .int64),
+            Field(\.tieredTopics, as: .int64),
+            Field(\.byteCount, as: .int64)
+        )
     }
 
-    struct Failure: Sendable, Equatable {
+    struct Failure: Sendable, Equatable, BinaryCodable {
         let cut: CutID
         let reason: String
+
+        static let layout = Layout(Self.init, \.cut, \.reason)
     }
 
     /// The last attempt that has begun.
@@ -66,52 +61,26 @@ struct PointStatus: Sendable, Equatable {
     /// What the last collection found that needs an operator.
     var collectionFailure: String?
 
-    init() {}
+    /// Release 0.2.0 neither sends nor reads the defect.
+    static let layout = Layout.constant(Self())
+        .then(\.lastCut)
+        .then(\.newest)
+        .then(\.failure)
+        .then(\.collectionFailure)
+        .then(\.defect, as: .standard.ifMissing(nil))
+        .ignoringTrailingBytes
 
-    /// Ages cross the network instead of times, so the nodes' clocks need not agree.
-    func encoded(now: Int64) -> ByteSlice {
-        var out = ByteWriter(capacity: 256)
-        lastCut.write(to: &out)
-        out.write(flag: newest != nil)
-        if let newest {
-            newest.cut.write(to: &out)
-            out.write(max(0, now - newest.began))
-            let summary = newest.summary
-            out.write(text: summary.id)
-            out.write(summary.time)
-            for count in [summary.topics, summary.tieredTopics, summary.byteCount] {
-                out.write(Int64(count))
-            }
-        }
-        out.write(flag: failure != nil)
-        if let failure {
-            failure.cut.write(to: &out)
-            out.write(text: failure.reason)
-        }
-        out.write(optionalText: collectionFailure)
-        out.write(optionalText: newest?.defect)
-        return out.finishContiguous()
+    private var defect: String? {
+        get { newest?.defect }
+        set { newest?.defect = newValue }
     }
 
-    init(decoding bytes: ByteSlice, now: Int64) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        lastCut = try CutID(from: &reader)
-        if try reader.readFlag() {
-            let (cut, age) = (try CutID(from: &reader), try reader.readInt64())
-            guard (0..<1 << 62).contains(age) else { throw .invalidLength(age) }
-            let summary = RecoveryPointSummary(
-                id: try reader.readText(),
-                time: try reader.read(),
-                topics: Int(try reader.readInt64()),
-                tieredTopics: Int(try reader.readInt64()),
-                byteCount: Int(try reader.readInt64())
-            )
-            newest = Newest(cut: cut, began: now - age, summary: summary)
-        }
-        if try reader.readFlag() {
-            failure = Failure(cut: try CutID(from: &reader), reason: try reader.readText())
-        }
-        collectionFailure = try reader.readOptionalText()
-        if reader.remaining > 0 { newest?.defect = try reader.readOptionalText() }
+    /// Times cross the network relative to the present, so the nodes' clocks need not agree.
+    ///
+    /// The sender subtracts its time, and the receiver adds its own.
+    func shifted(by nanoseconds: Int64) -> Self {
+        var status = self
+        status.newest?.began += nanoseconds
+        return status
     }
 }

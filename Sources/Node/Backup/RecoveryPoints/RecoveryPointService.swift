@@ -10,7 +10,16 @@ import Platform
 
 /// Recovery points as every node with an object store offers them: requests, listing, age, health.
 package actor RecoveryPointService: LoopActor, NodeCallHandler {
-    package static let operations: [NodeOperation] = [.cutStep, .recoveryPoint]
+    static let cutCall = NodeCall(
+        .cutStep,
+        request: CutRequest.layout,
+        response: CutResponse.layout
+    )
+    private static let pointCall = NodeCall(
+        .recoveryPoint,
+        request: PointRequest.layout,
+        response: PointStatus.layout
+    )
     private static let pollInterval = Int64.milliseconds(25)
     private static let callTimeout = Int64.seconds(1)
     /// A request outlasts failed attempts for so long, which covers a leader election.
@@ -77,14 +86,22 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     // MARK: Calls between nodes
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
+    package nonisolated var routes: [any NodeCallRoute] {
+        [
+            Self.cutCall.route { request, _ in await self.respond(to: request) },
+            Self.pointCall.route { request, _ in await self.respond(to: request) },
+        ]
+    }
+
+    private func respond(to request: CutRequest) async -> CutResponse? {
         guard !isStopped else { return nil }
-        if call.operation == .cutStep {
-            guard let request = try? CutRequest(decoding: call.payload) else { return nil }
-            return await participant.serve(request).encoded()
-        }
-        guard let request = try? PointRequest(decoding: call.payload) else { return nil }
-        return await scheduler.serve(request)?.encoded(now: now)
+        let response = await participant.serve(request)
+        return response
+    }
+
+    private func respond(to request: PointRequest) async -> PointStatus? {
+        guard !isStopped else { return nil }
+        return await scheduler.serve(request)?.shifted(by: -now)
     }
 
     /// `nil` if no metadata leader with an object store responds.
@@ -93,12 +110,12 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         else { return nil }
         guard leader != sources.cluster.nodeID else { return await scheduler.serve(request) }
         guard let calls = sources.cluster.environment.calls(),
-            let bytes = try? await calls.call(
-                leader,
-                .recoveryPoint,
-                request.encoded(),
+            let status = try? await calls.send(
+                Self.pointCall,
+                request,
+                to: leader,
                 within: Self.callTimeout
-            ), let status = try? PointStatus(decoding: bytes, now: now)
+            ).shifted(by: now)
         else { return nil }
         await scheduler.adopt(status)
         return status

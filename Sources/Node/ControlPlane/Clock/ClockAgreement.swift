@@ -2,26 +2,16 @@ import Bytes
 import NodeCore
 
 /// A node's response to ``NodeOperation/clock``.
-///
-/// Layout: system clock i64, then a ``TrustedTime`` unless the node is starting.
-struct ClockReading: Sendable, Equatable {
+struct ClockReading: Sendable, Equatable, BinaryCodable {
     let wall: Int64
+    /// `nil` while the node is starting.
     let trusted: TrustedTime?
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 64)
-        writer.write(wall)
-        trusted?.write(to: &writer)
-        return writer.finishContiguous()
-    }
-}
-
-extension ClockReading {
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        wall = try reader.readTime()
-        trusted = reader.remaining > 0 ? try TrustedTime(from: &reader) : nil
-    }
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\.wall, as: TrustedTime.timeLayout),
+        Field(\.trusted, as: .trailing(TrustedTime.layout))
+    ).ignoringTrailingBytes
 }
 
 /// The time on which the system clocks of a majority of the nodes agree: their median.

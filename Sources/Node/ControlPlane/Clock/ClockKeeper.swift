@@ -7,7 +7,7 @@ import Platform
 
 /// Sets the node's ``ClusterClock``, keeps its ``TrustedTime`` durable, and reports a wrong clock.
 package actor ClockKeeper: LoopActor, NodeCallHandler {
-    package static let operations = [NodeOperation.clock]
+    private static let call = NodeCall(.clock, request: .nothing, response: ClockReading.layout)
     private static let interval = Int64.seconds(1)
     private static let startInterval = Int64.milliseconds(200)
     private static let callTimeout = Int64.seconds(2)
@@ -88,8 +88,12 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         if let last, last.wait > 0 { await save(last) }
     }
 
-    package func serve(_ call: NodeCall) -> ByteSlice? {
-        ClockReading(wall: loop.clock.wallMilliseconds, trusted: current).encoded()
+    package nonisolated var routes: [any NodeCallRoute] {
+        [Self.call.route { _, _ in await self.reading() }]
+    }
+
+    private func reading() -> ClockReading {
+        ClockReading(wall: loop.clock.wallMilliseconds, trusted: current)
     }
 
     /// - Returns: The time until the next check; `nil` once stopped.
@@ -132,14 +136,9 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         }
         let readings = await loop.mapInTasks(asked) { [clock = loop.clock] node in
             let began = clock.monotonicNanoseconds
-            let response = try? await network.call(
-                node,
-                .clock,
-                ByteSlice(),
-                within: Self.callTimeout
-            )
+            let reading = try? await network.send(Self.call, (), to: node, within: Self.callTimeout)
             let middle = (began + clock.monotonicNanoseconds) / 2_000_000
-            return response.flatMap { try? ClockReading(decoding: $0) }.map { ($0, middle) }
+            return reading.map { ($0, middle) }
         }
         let (now, wall) = (uptime, loop.clock.wallMilliseconds)
         let peers = readings.compactMap { $0 }.map { reading, at in

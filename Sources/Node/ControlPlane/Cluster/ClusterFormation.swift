@@ -97,13 +97,10 @@ package struct ClusterFormation: Sendable {
     }
 
     private func introduction(by id: Int32) async -> Introduction? {
-        var writer = ByteWriter(capacity: 16)
-        writer.write(network.directoryID)
-        let payload = ByteRope(writer.finishContiguous())
-        guard let response = try? await network.call(id, .introduce, payload, within: .seconds(2))
-        else {
-            return nil
-        }
-        return try? Introduction(decoding: response)
+        let call = MetadataCallHandler.introductionCall
+        let payload = ByteRope(call.request.encode(network.directoryID))
+        return try? call.response.decode(
+            await network.call(id, call.operation, payload, within: .seconds(2))
+        )
     }
 }

@@ -109,9 +109,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         try started.get()
         calls.serve { [weak router] peer, call in
             guard let operation = NodeOperation(rawValue: call.operation) else { return nil }
-            return await router?.serve(
-                NodeCall(operation: operation, payload: call.wholePayload, sender: peer.node)
-            )
+            return await router?.route(of: operation)?.serve(call.wholePayload, from: peer.node)
         }
     }
 

@@ -94,13 +94,13 @@ package struct ClusterState: Sendable {
         return await withTaskGroup(of: (Int32, NodeStatus?).self) { group in
             for id in nodeIDs where id != nodeID && hears(id) {
                 group.addTask {
-                    let response = try? await network.call(
-                        id,
-                        .nodeStatus,
+                    let status = try? await network.send(
+                        NodeStatus.call,
                         request,
+                        to: id,
                         within: Self.statusTimeout
                     )
-                    return (id, response.flatMap { try? NodeStatus(decoding: $0) })
+                    return (id, status)
                 }
             }
             var found: [Int32: NodeStatus] = [:]
@@ -108,5 +108,4 @@ package struct ClusterState: Sendable {
             return found
         }
     }
-
 }

@@ -22,7 +22,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
 
     private enum Stage { case starting, registered, stopped }
 
-    package static let operations = [NodeOperation.exchangeStamps]
+    private static let call = NodeCall(.exchangeStamps, request: .rest, response: .rest)
     private static let interval = Int64.seconds(1)
     /// The first rounds come quickly, since that is when peers connect.
     private static let quickInterval = Int64.milliseconds(100)
@@ -90,10 +90,13 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         return stored.rollback
     }
 
+    package nonisolated var routes: [any NodeCallRoute] {
+        [Self.call.route { stamp, sender in await self.witness(stamp, of: sender) }]
+    }
+
     /// Witnesses a peer's stamp, and responds with this node's.
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        let node = call.sender
-        parts.admission.witness(node, stamp: call.payload)
+    private func witness(_ stamp: ByteSlice, of node: Int32) async -> ByteSlice {
+        parts.admission.witness(node, stamp: stamp)
         let seen = parts.admission.current.record.witnesses[node]
         // A restart is stored at once, and later generations with the next round.
         if seen?.position.branch != stored.witnesses[node]?.position.branch { await store() }
@@ -155,7 +158,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
 
     private func exchange(with node: Int32, _ network: ClusterNetwork) async {
         let own = parts.admission.stamp(for: ReplicaID(node: node))
-        if let stamp = try? await network.call(node, .exchangeStamps, own, within: Self.interval) {
+        if let stamp = try? await network.send(Self.call, own, to: node, within: Self.interval) {
             parts.admission.witness(node, stamp: stamp)
         }
         asking.remove(node)

@@ -10,7 +10,11 @@ import RaftRuntime
 
 /// Leaderships that an operator moves: carried out by the node that leads, whoever is asked.
 package struct LeadershipMoves: NodeCallHandler {
-    package static let operations = [NodeOperation.transferLeadership]
+    private static let call = NodeCall(
+        .transferLeadership,
+        request: TransferRequest.layout,
+        response: LeadershipTransfer.layout
+    )
     /// Together less than what an admin request may take.
     private static let transferTimeout = Int64.milliseconds(4_000)
     private static let callTimeout = Int64.milliseconds(4_300)
@@ -26,9 +30,8 @@ package struct LeadershipMoves: NodeCallHandler {
 
     private var shards: [PartitionShard] { cluster.shards }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? TransferRequest(decoding: call.payload) else { return nil }
-        return await transferHere(request.id, to: request.node).encoded()
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await transferHere(request.id, to: request.node) }]
     }
 
     package func transferLeadership(
@@ -76,19 +79,15 @@ package struct LeadershipMoves: NodeCallHandler {
             return await transferHere(id, to: node)
         }
         do {
-            let response = try await network.call(
-                leader,
-                .transferLeadership,
-                TransferRequest(id, to: node).encoded(),
-                within: Self.callTimeout
-            )
-            return try LeadershipTransfer(decoding: response)
-        } catch PeerCallError.timedOut {
-            return .timedOut
-        } catch is PeerCallError {
-            return .leaderless
+            let request = TransferRequest(id, to: node)
+            return try await network.send(Self.call, request, to: leader, within: Self.callTimeout)
         } catch {
-            return .failed(reason: "node \(leader) sent a malformed response: \(error)")
+            switch error {
+            case .failed(.timedOut): return .timedOut
+            case .failed: return .leaderless
+            case .malformedResponse(let cause):
+                return .failed(reason: "node \(leader) sent a malformed response: \(cause)")
+            }
         }
     }
 

@@ -4,9 +4,7 @@ import KafkaProtocol
 import NodeCore
 
 /// The request that a partition's leader hand over to another node.
-///
-///     node i32, partition i32, topic as u16 length and bytes
-struct TransferRequest: Sendable, Equatable {
+struct TransferRequest: Sendable, Equatable, BinaryCodable {
     var id: TopicPartition
     var node: Int32
 
@@ -15,72 +13,30 @@ struct TransferRequest: Sendable, Equatable {
         self.node = node
     }
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 300)
-        writer.write(node)
-        writer.write(id.partition)
-        writer.write(shortText: id.topic)
-        return writer.finishContiguous()
-    }
-
-    init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        node = try reader.read()
-        guard node >= 0 else { throw .invalidLength(Int64(node)) }
-        let partition: Int32 = try reader.read()
-        id = TopicPartition(topic: try reader.readShortText(), partition: partition)
-    }
+    static let layout = Layout(
+        { Self(TopicPartition(topic: $2, partition: $1), to: $0) },
+        fields: Field(\.node, as: .standard.nonNegative),
+        Field(\.id.partition),
+        Field(\.id.topic, as: .shortText)
+    ).ignoringTrailingBytes
 }
 
-/// On the wire:
-///
-///     kind u8, then for
-///     4 not a replica       count u16, node i32 each
-///     6 target unavailable  why, as u16 length and bytes
-///     9 failed              why
-extension LeadershipTransfer {
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 64)
-        switch self {
-        case .transferred: writer.write(UInt8(1))
-        case .alreadyLeader: writer.write(UInt8(2))
-        case .unknownPartition: writer.write(UInt8(3))
-        case .notAReplica(let replicas):
-            writer.write(UInt8(4))
-            let reported = replicas.prefix(Int(UInt16.max))
-            writer.write(UInt16(reported.count))
-            for replica in reported { writer.write(replica) }
-        case .leaderless: writer.write(UInt8(5))
-        case .targetUnavailable(let reason):
-            writer.write(UInt8(6))
-            writer.write(shortText: reason)
-        case .busy: writer.write(UInt8(7))
-        case .timedOut: writer.write(UInt8(8))
-        case .failed(let reason):
-            writer.write(UInt8(9))
-            writer.write(shortText: reason)
-        }
-        return writer.finishContiguous()
-    }
-
-    init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        let kind: UInt8 = try reader.read()
-        switch kind {
-        case 1: self = .transferred
-        case 2: self = .alreadyLeader
-        case 3: self = .unknownPartition
-        case 4:
-            let count: UInt16 = try reader.read()
-            var replicas: [Int32] = []
-            for _ in 0..<count { replicas.append(try reader.read()) }
-            self = .notAReplica(replicas: replicas)
-        case 5: self = .leaderless
-        case 6: self = .targetUnavailable(reason: try reader.readShortText())
-        case 7: self = .busy
-        case 8: self = .timedOut
-        case 9: self = .failed(reason: try reader.readShortText())
-        default: throw .unsupportedVersion(Int16(kind))
-        }
-    }
+extension LeadershipTransfer: BinaryCodable {
+    package static let layout = Layout<Self>(cases: [
+        Case(1, .transferred),
+        Case(2, .alreadyLeader),
+        Case(3, .unknownPartition),
+        Case(4, Self.notAReplica, as: .list(Int32.layout, count: .uint16)) {
+            if case .notAReplica(let replicas) = $0 { replicas } else { nil }
+        },
+        Case(5, .leaderless),
+        Case(6, Self.targetUnavailable, as: .shortText) {
+            if case .targetUnavailable(let reason) = $0 { reason } else { nil }
+        },
+        Case(7, .busy),
+        Case(8, .timedOut),
+        Case(9, Self.failed, as: .shortText) {
+            if case .failed(let reason) = $0 { reason } else { nil }
+        },
+    ]).ignoringTrailingBytes
 }

@@ -6,6 +6,12 @@ import Synchronization
 
 /// The releases that the other nodes run; each process is asked until it has responded once.
 package final class PeerReleases: Sendable {
+    package static let call = NodeCall(.release, request: .nothing, response: version)
+    private static let version = Layout<ByteSlice>.rest.map(
+        { String(decoding: $0.prefix(64).array, as: UTF8.self) },
+        encoding: { ByteSlice($0) }
+    )
+
     private let known = Mutex<[Int32: (incarnation: UInt64, version: String)]>([:])
 
     package init() {}
@@ -17,15 +23,12 @@ package final class PeerReleases: Sendable {
         for (id, incarnation) in livePeers.sorted(by: { $0.key < $1.key }) {
             if let entry = known.withLock({ $0[id] }), entry.incarnation == incarnation {
                 versions[id] = entry.version
-            } else if let bytes = try? await calls?.call(
-                id,
-                .release,
-                ByteSlice(),
+            } else if let version = try? await calls?.send(
+                Self.call,
+                (),
+                to: id,
                 within: .milliseconds(250)
             ) {
-                let version = bytes.withUnsafeBytes {
-                    String(decoding: $0.prefix(64), as: UTF8.self)
-                }
                 known.withLock { $0[id] = (incarnation, version) }
                 versions[id] = version
             }

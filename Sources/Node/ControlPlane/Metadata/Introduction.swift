@@ -3,9 +3,7 @@ import KafkaMessages
 import Raft
 
 /// What the cluster knows of a node that starts without a log of the metadata.
-///
-/// Layout: the directory, 16 bytes; term u64; index u64, 0 unless the node is to join.
-struct Introduction: Sendable {
+struct Introduction: Sendable, BinaryCodable {
     /// The data directory it counts with; zero if it is new, or may be replaced.
     var directory = KafkaUUID.zero
     /// The term of whoever tells: the node may have voted up to there, on a disk that is gone.
@@ -14,25 +12,10 @@ struct Introduction: Sendable {
     /// for one that may found the cluster with the others.
     var end: LogIndex?
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 32)
-        writer.write(directory)
-        writer.write(term.rawValue)
-        writer.write(end?.rawValue ?? 0)
-        return writer.finishContiguous()
-    }
-
-    init(directory: KafkaUUID = .zero, term: Term = .zero, end: LogIndex? = nil) {
-        self.directory = directory
-        self.term = term
-        self.end = end
-    }
-
-    init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        directory = try reader.readUUID()
-        term = Term(try reader.read())
-        let end = LogIndex(try reader.read())
-        self.end = end == .zero ? nil : end
-    }
+    static let layout = Layout(
+        { Self(directory: $0, term: Term($1), end: $2 == 0 ? nil : LogIndex($2)) },
+        fields: Field(\.directory),
+        Field(\.term.rawValue),
+        Field { $0.end?.rawValue ?? 0 }
+    ).ignoringTrailingBytes
 }

@@ -10,9 +10,20 @@ import Synchronization
 
 /// What other nodes ask of the metadata's leader.
 package final class MetadataCallHandler: NodeCallHandler {
-    package static let operations: [NodeOperation] = [
-        .introduce, .forwardWrite, .queryMetadata, .describeQuorum,
-    ]
+    static let introductionCall = NodeCall(
+        .introduce,
+        request: KafkaUUID.layout.ignoringTrailingBytes,
+        response: Introduction.layout
+    )
+    /// The request is a ``MetadataCommand``, which a ``ForwardedClient`` may precede.
+    static let writeCall = NodeCall(.forwardWrite, request: .rest, response: MetadataAttempt.layout)
+    static let positionCall = NodeCall(
+        .queryMetadata,
+        request: .nothing,
+        response: MetadataAttempt.layout
+    )
+    /// The response is a ``QuorumDescription``, or empty if the node does not lead.
+    static let quorumCall = NodeCall(.describeQuorum, request: .nothing, response: .rest)
 
     private let metadata: MetadataService
     private weak let network: ClusterNetwork?
@@ -27,54 +38,69 @@ package final class MetadataCallHandler: NodeCallHandler {
         self.isNew = isNew
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? { await serve(call, in: metadata) }
+    package var routes: [any NodeCallRoute] {
+        [
+            Self.introductionCall.route { [self] directoryID, sender in
+                await introduce(sender, with: directoryID, in: metadata)
+            },
+            Self.writeCall.route { [self] payload, _ in await write(payload, in: metadata) },
+            Self.positionCall.route { [self] _, _ in await position(in: metadata) },
+            Self.quorumCall.route { [self] _, _ in await quorum(in: metadata) },
+        ]
+    }
 
-    private func serve(_ call: NodeCall, in metadata: isolated MetadataService) async -> ByteSlice?
-    {
-        let (node, payload) = (call.sender, call.payload)
-        switch call.operation {
-        case .introduce:
-            var reader = ByteReader(payload)
-            guard let directoryID = try? reader.readUUID() else { return nil }
-            if network?.hasRestarted(node) == false {
-                newDirectories.withLock { $0[node] = $0[node] ?? directoryID }
-            }
-            return await introduction(to: node, directoryID, in: metadata)?.encoded()
-        case .forwardWrite:
-            guard let (client, request) = try? ForwardedClient.split(payload),
-                let command = try? MetadataCommand(decoding: request)
-            else {
-                return MetadataAttempt.refused(
-                    .init(.invalidRequest, "the command cannot be read; are all nodes upgraded?")
-                ).encoded()
-            }
-            if let client, metadata.isLeading {
-                metadata.notifyApplied()
-                let permissions = metadata.authorizer.permissions(of: client)
-                if let refusal = command.refusal(by: permissions, in: metadata.pipeline.decided) {
-                    return MetadataAttempt.refused(refusal).encoded()
-                }
-            }
-            let attempt = await metadata.decide(command)
-            // A refused node may never be sent the log, so it must not wait for a position in it.
-            if case .registerBroker = command.request,
-                case .responded(.refused(let outcome), _) = attempt
-            {
-                return MetadataAttempt.refused(MetadataError(outcome)).encoded()
-            }
-            return attempt.encoded()
-        case .queryMetadata:
-            do {
-                try await metadata.confirmLeading()
-                return MetadataAttempt.responded(.outcomes([]), position: metadata.appliedEnd)
-                    .encoded()
-            } catch {
-                return MetadataAttempt.notLeading(error).encoded()
-            }
-        case .describeQuorum:
-            return await QuorumDescription.confirmed(in: metadata)?.encoded() ?? ByteSlice()
-        default: return nil
+    private func introduce(
+        _ node: Int32,
+        with directoryID: KafkaUUID,
+        in metadata: isolated MetadataService
+    ) async -> Introduction? {
+        if network?.hasRestarted(node) == false {
+            newDirectories.withLock { $0[node] = $0[node] ?? directoryID }
         }
+        return await introduction(to: node, directoryID, in: metadata)
+    }
+
+    private func write(
+        _ payload: ByteSlice,
+        in metadata: isolated MetadataService
+    ) async -> MetadataAttempt {
+        guard let (client, request) = try? ForwardedClient.split(payload),
+            let command = try? MetadataCommand(decoding: request)
+        else {
+            return .refused(
+                .init(.invalidRequest, "the command cannot be read; are all nodes upgraded?")
+            )
+        }
+        if let client, metadata.isLeading {
+            metadata.notifyApplied()
+            let permissions = metadata.authorizer.permissions(of: client)
+            if let refusal = command.refusal(by: permissions, in: metadata.pipeline.decided) {
+                return .refused(refusal)
+            }
+        }
+        let attempt = await metadata.decide(command)
+        // A refused node may never be sent the log, so it must not wait for a position in it.
+        if case .registerBroker = command.request,
+            case .responded(.refused(let outcome), _) = attempt
+        {
+            return .refused(MetadataError(outcome))
+        }
+        return attempt
+    }
+
+    private func position(in metadata: isolated MetadataService) async -> MetadataAttempt {
+        let noOutcomes = MetadataResult.outcomes([])
+        do {
+            try await metadata.confirmLeading()
+            return .responded(noOutcomes, position: metadata.appliedEnd)
+        } catch {
+            return .notLeading(error)
+        }
+    }
+
+    private func quorum(in metadata: isolated MetadataService) async -> ByteSlice {
+        let notLeading = ByteSlice()
+        return await QuorumDescription.confirmed(in: metadata)?.encoded() ?? notLeading
     }
 
     /// What a node is told that has no log of the metadata; `nil` if that is not known now.

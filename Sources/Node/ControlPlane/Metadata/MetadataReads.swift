@@ -11,18 +11,16 @@ extension MetadataService {
     package func linearizableImage() async throws(MetadataError) -> MetadataImage {
         let deadline = clock.monotonicNanoseconds + Self.timeout
         if let network, !pipeline.isLeading, let leader, leader != nodeID {
-            let response: ByteSlice
+            var attempt: MetadataAttempt?
             do {
-                response = try await network.call(
-                    leader,
-                    .queryMetadata,
-                    ByteSlice(),
-                    within: .seconds(5)
-                )
+                let call = MetadataCallHandler.positionCall
+                attempt = try await network.send(call, (), to: leader, within: .seconds(5))
             } catch {
-                throw .init(.requestTimedOut, "the metadata's leader cannot be asked: \(error)")
+                if case .failed(let cause) = error {
+                    throw .init(.requestTimedOut, "the metadata's leader cannot be asked: \(cause)")
+                }
             }
-            guard case .responded(_, let position)? = try? MetadataAttempt(decoding: response)
+            guard case .responded(_, let position)? = attempt
             else {
                 throw .init(.notController, "node \(leader) does not lead the metadata")
             }

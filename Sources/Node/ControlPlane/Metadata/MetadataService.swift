@@ -396,17 +396,16 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
         let left = max(1, deadline - clock.monotonicNanoseconds)
         do {
-            let response = try await network.call(
-                leader,
-                .forwardWrite,
+            return try await network.send(
+                MetadataCallHandler.writeCall,
                 client?.prepended(to: command.encoded()) ?? command.encoded(),
+                to: leader,
                 within: min(left, .seconds(5))
             )
-            guard let attempt = try? MetadataAttempt(decoding: response) else {
+        } catch {
+            guard case .failed(let error) = error else {
                 return .unknown(.init(.requestTimedOut, "node \(leader) sent a malformed response"))
             }
-            return attempt
-        } catch {
             let failure = MetadataError(
                 .requestTimedOut,
                 "node \(leader), which leads the metadata, did not answer: \(error)"

@@ -7,18 +7,23 @@ import Raft
 import RaftRuntime
 
 /// The state of the metadata's Raft group; positions are Raft indexes.
-///
-/// Layout: version u8 (0), leader i32, epoch i32, commit i64, then a list of
-///
-///     node i32, is voter u8, log end i64, last contact i64, last caught up i64
-package struct QuorumDescription: Sendable, Equatable {
-    package struct Replica: Sendable, Equatable {
+package struct QuorumDescription: Sendable, Equatable, BinaryCodable {
+    package struct Replica: Sendable, Equatable, BinaryCodable {
         package let node: Int32
         package let isVoter: Bool
         /// -1 if unknown, like the two times, which are milliseconds since 1970.
         package var logEnd: Int64 = -1
         package var lastContact: Int64 = -1
         package var lastCaughtUp: Int64 = -1
+
+        package static let layout = Layout(
+            Self.init,
+            \.node,
+            \.isVoter,
+            \.logEnd,
+            \.lastContact,
+            \.lastCaughtUp
+        )
     }
 
     package let leader: Int32
@@ -27,6 +32,12 @@ package struct QuorumDescription: Sendable, Equatable {
     /// Sorted by node.
     package let replicas: [Replica]
 
+    package static let layout = Layout(Self.init, \.leader, \.epoch, \.commit, \.replicas)
+        .version(0)
+        .ignoringTrailingBytes
+}
+
+extension QuorumDescription {
     /// What a replica knows; only the leader knows how far the others are.
     init(_ status: RaftStatus, leader: Int32, linked peers: PeerView, now: Int64) {
         self.leader = leader
@@ -49,42 +60,6 @@ package struct QuorumDescription: Sendable, Equatable {
         }.sorted { $0.node < $1.node }
     }
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(UInt8(0))
-        writer.write(leader)
-        writer.write(epoch)
-        writer.write(commit)
-        writer.write(list: replicas) { writer, replica in
-            writer.write(replica.node)
-            writer.write(flag: replica.isVoter)
-            writer.write(replica.logEnd)
-            writer.write(replica.lastContact)
-            writer.write(replica.lastCaughtUp)
-        }
-        return writer.finishContiguous()
-    }
-
-    init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        let version: UInt8 = try reader.read()
-        guard version == 0 else { throw .unsupportedVersion(Int16(version)) }
-        leader = try reader.read()
-        epoch = try reader.read()
-        commit = try reader.read()
-        replicas = try reader.readList(elementBytes: 29) { (reader) throws(MalformedBytes) in
-            Replica(
-                node: try reader.read(),
-                isVoter: try reader.readFlag(),
-                logEnd: try reader.read(),
-                lastContact: try reader.read(),
-                lastCaughtUp: try reader.read()
-            )
-        }
-    }
-}
-
-extension QuorumDescription {
     private static let timeout = Int64.seconds(5)
 
     /// The quorum as its confirmed leader sees it; `nil` if there is no such leader in time.
@@ -108,16 +83,12 @@ extension QuorumDescription {
         else { return await confirmed(in: metadata) }
         let left = max(1, deadline - metadata.clock.monotonicNanoseconds)
         do {
-            let response = try await network.call(
-                leader,
-                .describeQuorum,
-                ByteSlice(),
-                within: left
-            )
+            let call = MetadataCallHandler.quorumCall
+            let response = try await network.send(call, (), to: leader, within: left)
             return try? QuorumDescription(decoding: response)
         } catch {
             // A leader of release 0.1.0 refuses the call, but can confirm what this node knows.
-            guard case .refused = error, await metadata.isCurrent() else { return nil }
+            guard case .failed(.refused) = error, await metadata.isCurrent() else { return nil }
             return local(in: metadata)
         }
     }

@@ -8,9 +8,6 @@ import Platform
 import Raft
 
 /// `auto.replace.empty.disk`: a node that starts empty has its old directory given up.
-///
-/// Layout of the request: node i32, the old directory, the node's Raft address as a text. The response
-/// is the reason for a refusal in UTF-8, or empty.
 package struct EmptyDiskReplacement {
     private static let pause = Int64.milliseconds(500)
 
@@ -49,24 +46,20 @@ package struct EmptyDiskReplacement {
     }
 
     private func request(givingUp directory: KafkaUUID) async -> String? {
-        var writer = ByteWriter(capacity: 64)
-        writer.write(network.nodeID)
-        writer.write(directory)
-        writer.write(
-            shortText:
-                "\(BrokerEndpoint(host: network.advertised.host, port: network.advertised.port))"
+        let address = BrokerEndpoint(host: network.advertised.host, port: network.advertised.port)
+        let request = EmptyDiskApproval.Request(
+            node: network.nodeID,
+            directory: directory,
+            address: "\(address)"
         )
-        let request = writer.finishContiguous()
         for node in network.nodeIDs where node != network.nodeID {
-            guard
-                let response = try? await network.call(
-                    node,
-                    .replaceEmptyDisk,
-                    request,
-                    within: .seconds(10)
-                )
-            else { continue }
-            return response.isEmpty ? nil : String(decoding: response.array, as: UTF8.self)
+            let refusal = try? await network.send(
+                EmptyDiskApproval.call,
+                request,
+                to: node,
+                within: .seconds(10)
+            )
+            if let refusal { return refusal.isEmpty ? nil : refusal }
         }
         return "no node of release 0.3.0 or later responds"
     }
@@ -74,7 +67,23 @@ package struct EmptyDiskReplacement {
 
 /// Gives up the old directory for an ``EmptyDiskReplacement``, if the other nodes have all of it.
 package struct EmptyDiskApproval: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.replaceEmptyDisk]
+    struct Request: BinaryCodable {
+        let node: Int32
+        /// The old one.
+        let directory: KafkaUUID
+        /// The node's Raft address.
+        let address: String
+
+        static let layout = Layout(
+            Self.init,
+            fields: Field(\.node),
+            Field(\.directory),
+            Field(\.address, as: .shortText)
+        ).ignoringTrailingBytes
+    }
+
+    /// The response is the reason for a refusal, or empty.
+    static let call = NodeCall(.replaceEmptyDisk, request: Request.layout, response: .lossyText)
 
     let cluster: ClusterState
     let worker: Worker
@@ -84,21 +93,23 @@ package struct EmptyDiskApproval: NodeCallHandler {
         self.worker = worker
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        var reader = ByteReader(call.payload)
-        guard let node = try? reader.read(Int32.self), let directory = try? reader.readUUID(),
-            let address = try? reader.readShortText(),
-            let image = try? await cluster.metadata.linearizableImage()
-        else { return nil }
-        if let reason = await obstacle(to: node, at: address, in: image) {
-            return ByteSlice(reason)
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await respond(to: request) }]
+    }
+
+    private func respond(to request: Request) async -> String? {
+        guard let image = try? await cluster.metadata.linearizableImage() else { return nil }
+        if let reason = await obstacle(to: request.node, at: request.address, in: image) {
+            return reason
         }
         do {
-            let command = MetadataCommand(.replaceBroker(id: node, directoryID: directory))
+            let command = MetadataCommand(
+                .replaceBroker(id: request.node, directoryID: request.directory)
+            )
             try await cluster.metadata.write(command).requireDone()
-            return ByteSlice()
+            return ""
         } catch {
-            return ByteSlice(error.message)
+            return error.message
         }
     }
 

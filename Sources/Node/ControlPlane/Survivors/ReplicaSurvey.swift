@@ -43,15 +43,8 @@ struct ReplicaSurvey: Sendable {
         _ cluster: ClusterState
     ) async -> [SurvivingReplica]? {
         if node == cluster.nodeID { return await SurvivingReplica.read(groups, on: cluster.shards) }
-        var writer = ByteWriter(capacity: 4 + 8 * groups.count)
-        writer.write(list: groups) { $0.write($1) }
-        let response = try? await cluster.network?.call(
-            node,
-            .survivingReplicas,
-            writer.finishContiguous(),
-            within: timeout
-        )
-        return response.flatMap { try? SurvivingReplica.decode($0) }
+        let call = SurvivingReplicaService.call
+        return try? await cluster.network?.send(call, groups, to: node, within: timeout)
     }
 
     func highestTerm(of group: UInt64) -> UInt64 { replicas[group]?.map(\.replica.term).max() ?? 0 }

@@ -9,12 +9,7 @@ import Raft
 import RaftRuntime
 
 /// What decides whether a partition has a majority, and whether it could go on from one replica.
-///
-/// Layout of a request: a list of groups, u64 each. Of a response, a list of:
-///
-///     group u64, state u8, is damaged u8, vote i32, term u64, last term u64, last index u64,
-///     end offset i64, voters, outgoing voters
-struct SurvivingReplica: Sendable, Equatable {
+struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
     enum State: UInt8, Sendable {
         /// It could not be started, or has failed.
         case offline
@@ -39,6 +34,20 @@ struct SurvivingReplica: Sendable, Equatable {
     var end = LogPosition.zero
     var endOffset: Int64 = 0
     var members = GroupMembers(voters: [])
+
+    static let layout = Layout({ Self(groupID: $0) }, \.groupID)
+        .then(
+            \.state,
+            as: UInt8.layout.map({ State(rawValue: $0) ?? .cannotLead }, encoding: \.rawValue)
+        )
+        .then(\.isDamaged)
+        .then(\.votesFor)
+        .then(\.term)
+        .then(\.end.term.rawValue)
+        .then(\.end.index.rawValue)
+        .then(\.endOffset)
+        .then(\.members.voters)
+        .then(\.members.outgoing)
 
     /// Whether those that `count` are a majority of each set of voters that this replica knows.
     func hasMajority(_ counts: (Int32) -> Bool) -> Bool {
@@ -120,45 +129,17 @@ extension SurvivingReplica {
         }
         return all
     }
-
-    static func encode(_ replicas: [SurvivingReplica]) -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(list: replicas) { writer, replica in
-            writer.write(replica.groupID)
-            writer.write(replica.state.rawValue)
-            writer.write(flag: replica.isDamaged)
-            writer.write(replica.votesFor)
-            writer.write(replica.term)
-            writer.write(replica.end.term.rawValue)
-            writer.write(replica.end.index.rawValue)
-            writer.write(replica.endOffset)
-            writer.write(brokers: replica.members.voters)
-            writer.write(brokers: replica.members.outgoing)
-        }
-        return writer.finishContiguous()
-    }
-
-    static func decode(_ response: ByteSlice) throws(MalformedBytes) -> [SurvivingReplica] {
-        var reader = ByteReader(response)
-        return try reader.readList(elementBytes: 54) { (reader) throws(MalformedBytes) in
-            var replica = SurvivingReplica(groupID: try reader.read())
-            replica.state = State(rawValue: try reader.read(UInt8.self)) ?? .cannotLead
-            replica.isDamaged = try reader.readFlag()
-            replica.votesFor = try reader.read()
-            replica.term = try reader.read()
-            let lastTerm = Term(try reader.read(UInt64.self))
-            replica.end = LogPosition(term: lastTerm, index: LogIndex(try reader.read(UInt64.self)))
-            replica.endOffset = try reader.read()
-            replica.members.voters = try reader.readBrokers()
-            replica.members.outgoing = try reader.readBrokers()
-            return replica
-        }
-    }
 }
 
 /// Reports this node's replicas to a ``ReplicaSurvey``.
 package struct SurvivingReplicaService: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.survivingReplicas]
+    /// The request lists Raft groups.
+    static let call = NodeCall(
+        .survivingReplicas,
+        request: Layout.list(UInt64.layout, count: .uint32.atMost(SurvivingReplica.maxPerRequest))
+            .ignoringTrailingBytes,
+        response: [SurvivingReplica].layout.ignoringTrailingBytes
+    )
 
     let shards: [PartitionShard]
 
@@ -166,13 +147,7 @@ package struct SurvivingReplicaService: NodeCallHandler {
         self.shards = shards
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        var reader = ByteReader(call.payload)
-        let groups = try? reader.readList(elementBytes: 8) { (reader) throws(MalformedBytes) in
-            try reader.read(UInt64.self)
-        }
-        guard let groups, groups.count <= SurvivingReplica.maxPerRequest else { return nil }
-        return SurvivingReplica.encode(await SurvivingReplica.read(groups, on: shards))
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { groups, _ in await SurvivingReplica.read(groups, on: shards) }]
     }
-
 }

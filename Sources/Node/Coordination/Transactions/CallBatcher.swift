@@ -96,10 +96,9 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
 
     private func call(_ node: Int32, _ requests: [Request]) async -> [ErrorCode] {
         let count = requests.reduce(0) { $0 + $1.partitions.count }
-        let payload = PartitionsCall.encode(requests)
         guard let calls = calls(), calls.livePeers[node] != nil,
-            let response = try? await calls.call(node, Request.operation, payload, within: timeout),
-            let errors = PartitionsCall.errors(in: response, count: count)
+            let errors = try? await calls.send(Request.call, requests, to: node, within: timeout),
+            errors.count == count
         else { return Array(repeating: failure, count: count) }
         return errors
     }

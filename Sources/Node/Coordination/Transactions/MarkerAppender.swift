@@ -11,7 +11,6 @@ import Platform
 /// A kept partition gets the markers of every topic that had its name, and appends only those that
 /// end a transaction in it.
 package struct MarkerAppender: NodeCallHandler {
-    package static let operations = [NodeOperation.writeMarkers]
     /// How long a marker may take to commit.
     static let timeoutMilliseconds: Int32 = 5_000
 
@@ -47,13 +46,8 @@ package struct MarkerAppender: NodeCallHandler {
         return errors
     }
 
-    /// The response to another node's ``MarkerRequest``s; `nil` if they are malformed.
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let requests = try? PartitionsCall.decode(MarkerRequest.self, from: call.payload)
-        else {
-            return nil
-        }
-        return PartitionsCall.encode(errors: await append(requests))
+    package var routes: [any NodeCallRoute] {
+        [MarkerRequest.call.route { requests, _ in await append(requests) }]
     }
 
     /// The checks and the proposals are one synchronous step.

@@ -5,16 +5,11 @@ import Partitions
 
 /// A request to another node about some partitions, answered by one error code per partition.
 ///
-/// One node call carries several requests:
-///
-///     call      the requests, back to back
-///     response  an error code i16 per partition of each request, in their order
-protocol PartitionsRequest: Sendable {
+/// One node call carries several requests.
+protocol PartitionsRequest: Sendable, BinaryCodable {
     associatedtype Target: Sendable
-    static var operation: NodeOperation { get }
+    static var call: NodeCall<[Self], [ErrorCode]> { get }
     var partitions: [Target] { get set }
-    func encode(into writer: inout ByteWriter)
-    init(from reader: inout ByteReader) throws(MalformedBytes)
 }
 
 /// The coding that all ``PartitionsRequest``s share.
@@ -23,74 +18,49 @@ enum PartitionsCall {
     static let maxPartitions = 1_024
     static let maxRequests = 64
 
-    static func encode<Request: PartitionsRequest>(_ requests: [Request]) -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        for request in requests { request.encode(into: &writer) }
-        return writer.finishContiguous()
+    static func call<Request: PartitionsRequest>(
+        _ operation: NodeOperation
+    ) -> NodeCall<[Request], [ErrorCode]> {
+        NodeCall(
+            operation,
+            request: .repeated(Request.layout, limit: maxRequests),
+            response: .repeated(ErrorCode.layout)
+        )
     }
 
-    static func decode<Request: PartitionsRequest>(
-        _: Request.Type,
-        from payload: ByteSlice
-    ) throws(MalformedBytes) -> [Request] {
-        var reader = ByteReader(payload)
-        var requests: [Request] = []
-        while reader.remaining > 0 {
-            guard requests.count < maxRequests else { throw .trailingBytes(reader.remaining) }
-            requests.append(try Request(from: &reader))
-        }
-        return requests
-    }
+    fileprivate static let count = Layout<Int>.uint16.atMost(maxPartitions)
 
-    static func encode(errors: [ErrorCode]) -> ByteSlice {
-        var writer = ByteWriter(capacity: max(2, 2 * errors.count))
-        for error in errors { writer.write(error.rawValue) }
-        return writer.finishContiguous()
-    }
+    fileprivate static let producer = Layout(
+        ProducerIdentity.init(id:epoch:),
+        fields: Field(\.id, as: .standard.nonNegative),
+        Field(\.epoch, as: .standard.nonNegative)
+    )
 
-    /// `nil` unless the response has exactly `count` known codes.
-    static func errors(in response: ByteSlice, count: Int) -> [ErrorCode]? {
-        guard response.count == 2 * count else { return nil }
-        let errors = (0..<count).compactMap {
-            ErrorCode(rawValue: response.loadBigEndian(at: 2 * $0))
-        }
-        return errors.count == count ? errors : nil
+    /// A u16 length precedes it, as its topic has none.
+    fileprivate static let reference = Layout<PartitionReference>(minimumSize: 2) {
+        reference,
+        writer in
+        let bytes = reference.encoded()
+        writer.write(UInt16(bytes.count))
+        writer.write(bytes)
+    } read: { (reader) throws(MalformedBytes) in
+        try PartitionReference(decoding: reader.readSlice(Int(try reader.readUInt16())))
     }
 }
 
-/// Layout:
-///
-///     producer id i64, producer epoch i16, adds u8, id length u32, transactional id,
-///     count u16, then per partition: length u16, partition reference
 extension VerificationRequest: PartitionsRequest {
-    static let operation = NodeOperation.verifyTransaction
+    static let call: NodeCall<[Self], [ErrorCode]> = PartitionsCall.call(.verifyTransaction)
 
-    func encode(into writer: inout ByteWriter) {
-        writer.write(producer.id)
-        writer.write(producer.epoch)
-        writer.write(UInt8(transaction.addsPartition ? 1 : 0))
-        writer.write(UInt32(transaction.id.utf8.count))
-        writer.write(utf8: transaction.id)
-        writer.write(UInt16(partitions.count))
-        for partition in partitions { writer.writeReference(partition) }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        let producer = try reader.readProducer()
-        let adds = try reader.readFlag()
-        let length = try reader.readUInt32()
-        let context = TransactionContext(id: try reader.readUTF8(Int(length)), addsPartition: adds)
-        self.init(transaction: context, producer: producer, partitions: [])
-        for _ in 0..<(try reader.readPartitionCount()) {
-            partitions.append(try reader.readReference())
-        }
-    }
+    package static let layout = Layout(
+        { Self(transaction: .init(id: $2, addsPartition: $1), producer: $0, partitions: $3) },
+        fields: Field(\.producer, as: PartitionsCall.producer),
+        Field(\.transaction.addsPartition),
+        Field(\.transaction.id, as: .longText),
+        Field(\.partitions, as: .list(PartitionsCall.reference, count: PartitionsCall.count))
+    )
 }
 
 /// Asks the leader of partitions to append a marker to each.
-///
-///     producer id i64, producer epoch i16, commits u8, coordinator epoch i32, bumps epoch u8,
-///     count u16, then per partition: leader epoch i32, length u16, partition reference
 package struct MarkerRequest: PartitionsRequest, Equatable {
     package struct Target: Sendable, Equatable {
         let partition: PartitionReference
@@ -103,7 +73,7 @@ package struct MarkerRequest: PartitionsRequest, Equatable {
         }
     }
 
-    static let operation = NodeOperation.writeMarkers
+    static let call: NodeCall<[Self], [ErrorCode]> = PartitionsCall.call(.writeMarkers)
 
     let marker: TransactionMarker
     /// Whether the marker has the epoch after its transaction's (KIP-890).
@@ -116,65 +86,23 @@ package struct MarkerRequest: PartitionsRequest, Equatable {
         self.partitions = partitions
     }
 
-    func encode(into writer: inout ByteWriter) {
-        writer.write(marker.producer.id)
-        writer.write(marker.producer.epoch)
-        writer.write(UInt8(marker.outcome == .commit ? 1 : 0))
-        writer.write(marker.coordinatorEpoch)
-        writer.write(UInt8(bumpsEpoch ? 1 : 0))
-        writer.write(UInt16(partitions.count))
-        for target in partitions {
-            writer.write(target.leaderEpoch)
-            writer.writeReference(target.partition)
-        }
-    }
-}
+    package static let layout = Layout(
+        Self.init(marker:bumpsEpoch:partitions:),
+        fields: Field(\.marker, as: marker),
+        Field(\.bumpsEpoch),
+        Field(\.partitions, as: .list(target, count: PartitionsCall.count))
+    )
 
-extension MarkerRequest {
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        marker = TransactionMarker(
-            producer: try reader.readProducer(),
-            outcome: try reader.readFlag() ? .commit : .abort,
-            coordinatorEpoch: try reader.readInt32()
-        )
-        bumpsEpoch = try reader.readFlag()
-        partitions = []
-        for _ in 0..<(try reader.readPartitionCount()) {
-            let epoch = try reader.readInt32()
-            partitions.append(Target(partition: try reader.readReference(), leaderEpoch: epoch))
-        }
-    }
-}
+    private static let marker = Layout(
+        { TransactionMarker(producer: $0, outcome: $1 ? .commit : .abort, coordinatorEpoch: $2) },
+        fields: Field(\.producer, as: PartitionsCall.producer),
+        Field { $0.outcome == .commit },
+        Field(\.coordinatorEpoch)
+    )
 
-extension ByteWriter {
-    fileprivate mutating func writeReference(_ reference: PartitionReference) {
-        let bytes = reference.encoded()
-        write(UInt16(bytes.count))
-        write(bytes)
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readReference() throws(MalformedBytes) -> PartitionReference {
-        let length = try readUInt16()
-        return try PartitionReference(decoding: try readSlice(Int(length)))
-    }
-
-    fileprivate mutating func readPartitionCount() throws(MalformedBytes) -> Int {
-        let count = Int(try readUInt16())
-        guard count <= PartitionsCall.maxPartitions else { throw .invalidLength(Int64(count)) }
-        return count
-    }
-
-    fileprivate mutating func readProducer() throws(MalformedBytes) -> ProducerIdentity {
-        let producer = ProducerIdentity(id: try readInt64(), epoch: try readInt16())
-        guard producer.id >= 0, producer.epoch >= 0 else { throw .invalidLength(producer.id) }
-        return producer
-    }
-
-    fileprivate mutating func readFlag() throws(MalformedBytes) -> Bool {
-        let flag = try readInt8()
-        guard flag == 0 || flag == 1 else { throw .invalidLength(Int64(flag)) }
-        return flag == 1
-    }
+    private static let target = Layout(
+        { Target(partition: $1, leaderEpoch: $0) },
+        fields: Field(\.leaderEpoch),
+        Field(\.partition, as: PartitionsCall.reference)
+    )
 }

@@ -22,7 +22,6 @@ package protocol LocalTransactionCoordinator: AnyObject, Sendable {
 
 /// Asks a transaction's coordinator, on this node or another, whether partitions belong to it.
 package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
-    package static let operations = [NodeOperation.verifyTransaction]
     static let callTimeout = Int64.seconds(5)
     /// How long an implicit add waits for the previous transaction to complete.
     static let retryTimeout = Int64.milliseconds(100)
@@ -119,11 +118,11 @@ package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
         }
     }
 
-    /// The response to another node's ``VerificationRequest``s; `nil` if they are malformed.
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard
-            let requests = try? PartitionsCall.decode(VerificationRequest.self, from: call.payload)
-        else { return nil }
+    package var routes: [any NodeCallRoute] {
+        [VerificationRequest.call.route { requests, _ in await self.verifyHere(requests) }]
+    }
+
+    private func verifyHere(_ requests: [VerificationRequest]) async -> [ErrorCode] {
         var errors = requests.map { _ in [ErrorCode]() }
         await withTaskGroup(of: (Int, [ErrorCode]).self) { group in
             for (index, request) in requests.enumerated() {
@@ -133,6 +132,6 @@ package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
             }
             for await (index, found) in group { errors[index] = found }
         }
-        return PartitionsCall.encode(errors: errors.flatMap { $0 })
+        return errors.flatMap { $0 }
     }
 }

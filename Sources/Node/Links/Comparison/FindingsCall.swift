@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import ControlPlane
 import JSONParsing
+import KafkaMessages
 import KafkaWire
 import NodeCore
 import Platform
@@ -10,16 +11,21 @@ import Platform
 ///
 /// The request is the link's id. The response is a JSON list, or `null` before the first round.
 struct FindingsCall: NodeCallHandler {
-    static let operations: [NodeOperation] = [.linkFindings]
+    private static let call = NodeCall(
+        .linkFindings,
+        request: KafkaUUID.layout.ignoringTrailingBytes,
+        response: .lossyText
+    )
 
     let cluster: ClusterState
     let board: LinkIssues
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        var reader = ByteReader(call.payload)
-        guard let id = try? reader.readUUID() else { return nil }
-        let json = board[id].differences.map { JSONValue.array($0.map(\.json)) } ?? .null
-        return ByteSlice(json.text)
+    var routes: [any NodeCallRoute] {
+        [Self.call.route { id, _ in json(of: id).text }]
+    }
+
+    private func json(of link: KafkaUUID) -> JSONValue {
+        board[link].differences.map { .array($0.map(\.json)) } ?? .null
     }
 
     /// `nil` if the leader has none or cannot be asked, as below feature level 4.
@@ -27,13 +33,13 @@ struct FindingsCall: NodeCallHandler {
         guard let leader = await cluster.metadata.leader else { return nil }
         guard leader != cluster.nodeID else { return board[link.id].differences }
         guard cluster.image.featureLevel >= .level4, cluster.hears(leader) else { return nil }
-        var writer = ByteWriter(capacity: 16)
-        writer.write(link.id)
-        let bytes = try? await cluster.network?
-            .call(leader, .linkFindings, writer.finishContiguous(), within: .seconds(2))
-        let json = bytes.flatMap {
-            try? JSONReader.parse(String(decoding: $0.array, as: UTF8.self)[...])
-        }
+        let text = try? await cluster.network?.send(
+            Self.call,
+            link.id,
+            to: leader,
+            within: .seconds(2)
+        )
+        let json = text.flatMap { try? JSONReader.parse($0[...]) }
         return json?.arrayValue?.compactMap(Difference.init(json:))
     }
 }

@@ -51,9 +51,12 @@ struct ClusterMirrors: Sendable {
         let nodes = cluster.nodeIDs.filter(cluster.hears)
         let responses = await cluster.loop.concurrently(nodes) { node -> NodeMirrorReport? in
             guard node != cluster.nodeID else { return await local.perform(call) }
-            let bytes = try? await cluster.network?
-                .call(node, .mirrors, call.encoded(), within: timeout)
-            return bytes.flatMap { try? NodeMirrorReport(decoding: $0) }
+            return try? await cluster.network?.send(
+                LocalMirrors.call,
+                call,
+                to: node,
+                within: timeout
+            )
         }
         var reports = Reports()
         for case let response? in responses { reports.add(response) }

@@ -10,16 +10,19 @@ import Platform
 
 /// Takes the steps of a cut-over on the partitions that this node leads.
 struct LocalMirrors: NodeCallHandler {
-    static let operations: [NodeOperation] = [.mirrors]
+    static let call = NodeCall(
+        .mirrors,
+        request: MirrorCall.layout,
+        response: NodeMirrorReport.layout
+    )
 
     let cluster: ClusterState
     let mirrors: NodeMirrors
     let lastBatches: LastBatches
     let board: LinkIssues
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? MirrorCall(decoding: call.payload) else { return nil }
-        return await perform(request).encoded()
+    var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await perform(request) }]
     }
 
     func perform(_ call: MirrorCall) async -> NodeMirrorReport {

@@ -3,13 +3,10 @@ import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
 
-// Layouts, in the fields of the metadata: a struct is its properties in their order, a partition its
-// topic text and index i32, and an optional struct a flag and the struct.
-
 /// Asks a node for a step on the partitions of a link that it leads.
-package struct MirrorCall: Sendable, Equatable {
+package struct MirrorCall: Sendable, Equatable, BinaryCodable {
     /// The numbers are on the wire.
-    enum Step: UInt8, Sendable {
+    enum Step: UInt8, Sendable, CaseIterable {
         case status = 1
         /// Compares the last records with the source's.
         case compare = 2
@@ -20,9 +17,11 @@ package struct MirrorCall: Sendable, Equatable {
         case moveStarts = 5
     }
 
-    struct Start: Sendable, Equatable {
+    struct Start: Sendable, Equatable, BinaryCodable {
         let id: TopicPartition
         let offset: Int64
+
+        static let layout = Layout(Self.init, fields: Field(\.id, as: .named), Field(\.offset))
     }
 
     let step: Step
@@ -32,47 +31,31 @@ package struct MirrorCall: Sendable, Equatable {
     /// On the wire only for its step.
     var starts: [Start] = []
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 64)
-        writer.write(step.rawValue)
-        writer.write(linkID)
-        writer.write(list: topics) { $0.write($1) }
-        if step == .moveStarts {
-            writer.write(list: starts) {
-                $0.write($1.id)
-                $0.write($1.offset)
+    package static let layout = Layout<Self>(
+        cases: Step.allCases.map { step in
+            let fields = Layout({ Self(step: step, linkID: $0, topics: $1) }, \.linkID, \.topics)
+            return Case(step.rawValue, step == .moveStarts ? fields.then(\.starts) : fields) {
+                $0.step == step
             }
         }
-        return writer.finishContiguous()
-    }
-}
-
-extension MirrorCall {
-    package init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        let raw: UInt8 = try reader.read()
-        guard let step = Step(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        self.step = step
-        linkID = try reader.readUUID()
-        topics = try reader.readList(elementBytes: 16) { (reader) throws(MalformedBytes) in
-            try reader.readUUID()
-        }
-        guard step == .moveStarts else { return }
-        starts = try reader.readList(elementBytes: 14) { (reader) throws(MalformedBytes) in
-            Start(id: try reader.readTopicPartition(), offset: try reader.read())
-        }
-    }
+    ).ignoringTrailingBytes
 }
 
 /// A mirrored partition as its leader sees it.
-struct MirrorReport: Sendable, Equatable {
+struct MirrorReport: Sendable, Equatable, BinaryCodable {
     /// What became of the call's step.
-    enum Outcome: Sendable, Equatable {
+    enum Outcome: Sendable, Equatable, BinaryCodable {
         case done
         /// To be tried again.
         case pending(String)
         /// The partition is not what the source has.
         case differs(String)
+
+        static let layout = Layout<Self>(cases: [
+            Case(1, { (_: String) in .done }) { $0 == .done ? "" : nil },
+            Case(2, Self.pending) { if case .pending(let reason) = $0 { reason } else { nil } },
+            Case(3, Self.differs) { if case .differs(let reason) = $0 { reason } else { nil } },
+        ])
     }
 
     let id: TopicPartition
@@ -108,113 +91,76 @@ struct MirrorReport: Sendable, Equatable {
         return max(gap.lowerBound, sourceStart)..<gap.upperBound
     }
 
-    /// The fields from ``lastContact`` on.
-    fileprivate func writeAdditions(to writer: inout ByteWriter) {
-        for number in [lastContact ?? -1, sourceStart, gap?.lowerBound ?? 0, gap?.upperBound ?? 0] {
-            writer.write(number)
-        }
-        writer.write(flag: isBeingVerified)
+    /// The fields that release 0.3.0 knows.
+    static let layout = Layout({ Self(id: $0) }, fields: Field(\.id, as: .named))
+        .then(\.start)
+        .then(\.mirroredEnd, as: Int64.layout.map({ max(0, $0) }, encoding: { $0 }))
+        .then(\.sourceEnd)
+        .then(\.lag, as: Int64.layout.orMinusOne)
+        .then(\.bytesPerSecond)
+        .then(\.offsetsPerSecond)
+        .then(\.openTransactions)
+        .then(\.highestProducerID)
+        .then(\.abortedProducers, as: .list(.pair(.standard, .standard)))
+        .then(\.abortedCount)
+        .then(\.outcome)
+
+    /// The later fields; the decoder adds them to this report.
+    fileprivate var additions: Layout<Self> {
+        Layout.constant(self)
+            .then(\.lastContact, as: Int64.layout.orMinusOne)
+            .then(\.sourceStart)
+            .then(\.gapBounds, as: .pair(.standard, .standard))
+            .then(\.isBeingVerified)
     }
 
-    fileprivate mutating func readAdditions(_ reader: inout ByteReader) throws(MalformedBytes) {
-        lastContact = try reader.readOptionalNumber()
-        sourceStart = try reader.read()
-        let (first, end): (Int64, Int64) = (try reader.read(), try reader.read())
-        gap = 0 <= first && first < end ? first..<end : nil
-        isBeingVerified = try reader.readFlag()
-    }
-
-    fileprivate func write(to writer: inout ByteWriter) {
-        writer.write(id)
-        for number in [start, mirroredEnd, sourceEnd, lag ?? -1, bytesPerSecond, offsetsPerSecond] {
-            writer.write(number)
-        }
-        writer.write(openTransactions)
-        writer.write(highestProducerID)
-        writer.write(list: aborted) {
-            $0.write($1.producerID)
-            $0.write($1.firstOffset)
-        }
-        writer.write(abortedCount)
-        let (kind, text): (UInt8, String) =
-            switch outcome {
-            case .done: (1, "")
-            case .pending(let reason): (2, reason)
-            case .differs(let reason): (3, reason)
+    /// The producer id and the first offset of each aborted transaction.
+    private var abortedProducers: [(Int64, Int64)] {
+        get { aborted.map { ($0.producerID, $0.firstOffset) } }
+        set {
+            aborted = newValue.map { [id] in
+                .init(partition: id.partition, producerID: $0.0, firstOffset: $0.1)
             }
-        writer.write(kind)
-        writer.write(text: text)
+        }
     }
 
-    fileprivate static func read(_ reader: inout ByteReader) throws(MalformedBytes) -> Self {
-        let id = try reader.readTopicPartition()
-        var report = MirrorReport(
-            id: id,
-            start: try reader.read(),
-            mirroredEnd: max(0, try reader.read()),
-            sourceEnd: try reader.read(),
-            lag: try reader.readOptionalNumber(),
-            bytesPerSecond: try reader.read(),
-            offsetsPerSecond: try reader.read(),
-            openTransactions: try reader.read(),
-            highestProducerID: try reader.read(),
-            aborted: try reader.readList(elementBytes: 16) { (reader) throws(MalformedBytes) in
-                .init(
-                    partition: id.partition,
-                    producerID: try reader.read(),
-                    firstOffset: try reader.read()
-                )
-            },
-            abortedCount: try reader.read()
-        )
-        switch (try reader.read(UInt8.self), try reader.readText()) {
-        case (1, _): report.outcome = .done
-        case (2, let reason): report.outcome = .pending(reason)
-        case (3, let reason): report.outcome = .differs(reason)
-        case (let other, _): throw .unsupportedVersion(Int16(other))
+    private var gapBounds: (Int64, Int64) {
+        get { (gap?.lowerBound ?? 0, gap?.upperBound ?? 0) }
+        set {
+            let (first, end) = newValue
+            gap = 0 <= first && first < end ? first..<end : nil
         }
-        return report
     }
 }
 
 /// A node's response to a ``MirrorCall``.
-package struct NodeMirrorReport: Sendable, Equatable {
+package struct NodeMirrorReport: Sendable, Equatable, BinaryCodable {
     var partitions: [MirrorReport] = []
     var issues: [String] = []
-    /// Of the metadata leader: see ``LinkIssues/Entry/followedAt``; -1 on the wire for none.
+    /// Of the metadata leader: see ``LinkIssues/Entry/followedAt``.
     var followedAt: Int64?
 
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(list: partitions) { $1.write(to: &$0) }
-        writer.write(list: issues) { $0.write(text: $1) }
-        writer.write(followedAt ?? -1)
-        // Release 0.3.0 neither writes these nor reads this far.
-        for report in partitions { report.writeAdditions(to: &writer) }
-        return writer.finishContiguous()
-    }
+    private static let base = Layout(
+        Self.init,
+        fields: Field(\.partitions),
+        Field(\.issues),
+        Field(\.followedAt, as: Int64.layout.orMinusOne)
+    )
+
+    /// The additions of all partitions come last, where release 0.3.0 neither writes nor reads.
+    package static let layout = Layout<Self>(minimumSize: base.minimumSize) { report, writer in
+        base.write(report, &writer)
+        for partition in report.partitions { partition.additions.write(partition, &writer) }
+    } read: { (reader) throws(MalformedBytes) in
+        var report = try base.read(&reader)
+        guard reader.remaining > 0 else { return report }
+        for index in report.partitions.indices {
+            report.partitions[index] = try report.partitions[index].additions.read(&reader)
+        }
+        return report
+    }.ignoringTrailingBytes
 }
 
-extension NodeMirrorReport {
-    package init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        partitions = try reader.readList(elementBytes: 77, MirrorReport.read)
-        issues = try reader.readTexts()
-        followedAt = try reader.readOptionalNumber()
-        guard reader.remaining > 0 else { return }
-        for index in partitions.indices { try partitions[index].readAdditions(&reader) }
-    }
-}
-
-extension ByteWriter {
-    mutating func write(_ id: TopicPartition) {
-        write(text: id.topic)
-        write(id.partition)
-    }
-}
-
-extension ByteReader {
-    mutating func readTopicPartition() throws(MalformedBytes) -> TopicPartition {
-        TopicPartition(topic: try readText(), partition: try read())
-    }
+extension Layout<TopicPartition> {
+    static let named = Layout(TopicPartition.init(topic:partition:), \.topic, \.partition)
 }

@@ -15,51 +15,32 @@ package protocol OnDemandTopics: Sendable {
 }
 
 /// The positions of one group that a link offers to its coordinator.
-package struct GroupImport: Sendable, Equatable {
+package struct GroupImport: Sendable, Equatable, BinaryCodable {
     let group: String
     let isShareGroup: Bool
     let offsets: [ImportedOffset]
 
-    /// Layout, in the fields of the metadata: a list of the properties in their order.
-    static func encode(_ imports: [GroupImport]) -> ByteSlice {
-        var writer = ByteWriter(capacity: 1_024)
-        writer.write(list: imports) { writer, group in
-            writer.write(text: group.group)
-            writer.write(flag: group.isShareGroup)
-            writer.write(list: group.offsets) {
-                $0.write($1.partition)
-                $0.write($1.topicID)
-                $0.write($1.offset)
-                $0.write(text: $1.metadata)
-                $0.write(flag: $1.wasPrimary)
-            }
-        }
-        return writer.finishContiguous()
-    }
+    package static let layout = Layout(Self.init, \.group, \.isShareGroup, \.offsets)
+}
 
-    package static func decode(_ slice: ByteSlice) throws(MalformedBytes) -> [GroupImport] {
-        var reader = ByteReader(slice)
-        return try reader.readList(elementBytes: 7) { (reader) throws(MalformedBytes) in
-            GroupImport(
-                group: try reader.readText(),
-                isShareGroup: try reader.readFlag(),
-                offsets: try reader.readList(elementBytes: 33) { (reader) throws(MalformedBytes) in
-                    ImportedOffset(
-                        try reader.readTopicPartition(),
-                        topicID: try reader.readUUID(),
-                        offset: try reader.read(),
-                        metadata: try reader.readText(),
-                        wasPrimary: try reader.readFlag()
-                    )
-                }
-            )
-        }
-    }
+extension ImportedOffset: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(_:topicID:offset:metadata:wasPrimary:),
+        fields: Field(\.partition, as: .named),
+        Field(\.topicID),
+        Field(\.offset),
+        Field(\.metadata),
+        Field(\.wasPrimary)
+    )
 }
 
 /// Takes positions to their groups' coordinators, in few calls per node.
 package struct PositionImporter: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.importPositions]
+    static let call = NodeCall(
+        .importPositions,
+        request: [GroupImport].layout.ignoringTrailingBytes,
+        response: .results(.anyErrorCode)
+    )
     private static let maxCallBytes = 1 << 20
     /// With the longest metadata, they still fit a call.
     private static let offsetsPerImport = 1_000
@@ -134,21 +115,18 @@ package struct PositionImporter: NodeCallHandler {
     private func send(_ imports: [GroupImport], to node: Int32) async -> [ErrorCode] {
         guard node != cluster.nodeID else { return await commitHere(imports) }
         guard node >= 0,
-            let response = try? await cluster.network?
-                .call(node, .importPositions, GroupImport.encode(imports), within: .seconds(10))
+            let codes = try? await cluster.network?.send(
+                Self.call,
+                imports,
+                to: node,
+                within: .seconds(10)
+            )
         else { return imports.map { _ in .coordinatorNotAvailable } }
-        var reader = ByteReader(response)
-        return imports.map { _ in
-            (try? reader.read(Int16.self)).flatMap(ErrorCode.init) ?? .unknownServerError
-        }
+        return imports.indices.map { $0 < codes.count ? codes[$0] : .unknownServerError }
     }
 
-    /// The response has an error code i16 for each import.
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let imports = try? GroupImport.decode(call.payload) else { return nil }
-        var writer = ByteWriter(capacity: 64)
-        for code in await commitHere(imports) { writer.write(code.rawValue) }
-        return writer.finishContiguous()
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { imports, _ in await commitHere(imports) }]
     }
 
     private func commitHere(_ imports: [GroupImport]) async -> [ErrorCode] {

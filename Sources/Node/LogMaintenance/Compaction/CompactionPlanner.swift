@@ -231,13 +231,13 @@ final class CompactionPlanner {
     }
 
     private func ask(_ peer: ReplicaID, about groups: ArraySlice<UInt64>) async -> [Offset]? {
-        let response = try? await environment.calls()?.call(
-            peer.node,
-            .cleanedOffsets,
-            CleanedOffsets.request(groups),
+        let offsets = try? await environment.calls()?.send(
+            CleanedOffsets.call,
+            Array(groups),
+            to: peer.node,
             within: Self.callTimeout
         )
-        return response.flatMap { CleanedOffsets.offsets(in: $0, count: groups.count) }
+        return offsets?.count == groups.count ? offsets : nil
     }
 
     /// A leader that must clean before it serves gives way to a follower that need not.

@@ -6,36 +6,50 @@ import Partitions
 
 /// Responds to the calls of ``RepairPeers``.
 struct RangeService: NodeCallHandler {
-    static let operations: [NodeOperation] = [.replicaDamage, .readRange, .remoteLog]
+    static let readCall = NodeCall(
+        .readRange,
+        request: RangeRequest.layout,
+        response: RangeResponse.layout
+    )
+    /// The response is a ``RemoteLog``.
+    static let remoteLogCall = NodeCall(
+        .remoteLog,
+        request: PartitionReference.layout,
+        response: .rest
+    )
 
     let shards: [PartitionShard]
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        if call.operation == .readRange {
-            guard let request = try? RangeRequest(decoding: call.payload) else { return nil }
-            return await read(request, on: shard(of: request.partition))?.encoded()
-        }
-        guard let partition = try? PartitionReference(decoding: call.payload) else { return nil }
-        return await describe(partition, for: call.operation, on: shard(of: partition))
+    var routes: [any NodeCallRoute] {
+        [
+            Self.readCall.route { request, _ in
+                await read(request, on: shard(of: request.partition))
+            },
+            Self.remoteLogCall.route { partition, _ in
+                await remoteLog(of: partition, on: shard(of: partition))
+            },
+            PartitionShard.damageCall.route { partition, _ in
+                await damagedOffsets(of: partition, on: shard(of: partition))
+            },
+        ]
     }
 
     private func shard(of partition: PartitionReference) -> PartitionShard {
         shards[Placement.loop(of: partition.groupID, of: shards.count)]
     }
 
-    private func describe(
-        _ reference: PartitionReference,
-        for operation: NodeOperation,
+    private func damagedOffsets(
+        of reference: PartitionReference,
+        on shard: isolated PartitionShard
+    ) -> Int64? {
+        shard.partition(ofGroup: reference.groupID)?.log.damagedOffsetCount
+    }
+
+    private func remoteLog(
+        of reference: PartitionReference,
         on shard: isolated PartitionShard
     ) -> ByteSlice? {
-        guard let partition = shard.partition(ofGroup: reference.groupID) else {
-            return nil
-        }
-        if operation == .replicaDamage {
-            var writer = ByteWriter(capacity: 8)
-            writer.write(partition.log.damagedOffsetCount)
-            return writer.finishContiguous()
-        }
+        guard let partition = shard.partition(ofGroup: reference.groupID) else { return nil }
         // The extents of a compacted log must match a replica's own aborted transactions.
         guard !partition.usesCompaction, let bytes = partition.log.remote.encoded(),
             bytes.count <= RangeResponse.maxBytes

@@ -18,24 +18,23 @@ struct RepairPeers: Sendable {
 
     /// `nil` without a valid response.
     func read(_ request: RangeRequest, from node: Int32) async -> RangeResponse? {
-        await call(node, .readRange, request.encoded(), Self.readTimeout)
-            .flatMap { try? RangeResponse(decoding: $0) }
+        await send(RangeService.readCall, request, to: node, within: Self.readTimeout)
     }
 
     /// `nil` if the node does not send it.
     func remoteLog(of partition: PartitionReference, on node: Int32) async -> RemoteLog? {
-        await call(node, .remoteLog, partition.encoded(), Self.statusTimeout)
+        await send(RangeService.remoteLogCall, partition, to: node, within: Self.statusTimeout)
             .flatMap { try? RemoteLog(decoding: $0) }
     }
 
-    private func call(
-        _ node: Int32,
-        _ operation: NodeOperation,
-        _ payload: ByteSlice,
-        _ timeout: Int64
-    ) async -> ByteSlice? {
+    private func send<Request, Response>(
+        _ call: NodeCall<Request, Response>,
+        _ request: Request,
+        to node: Int32,
+        within timeout: Int64
+    ) async -> Response? {
         guard let calls, calls.livePeers[node] != nil else { return nil }
-        return try? await calls.call(node, operation, payload, within: timeout)
+        return try? await calls.send(call, request, to: node, within: timeout)
     }
 }
 

@@ -6,23 +6,19 @@ import Partitions
 import Platform
 
 /// The node call that reports objects as missing or damaged, and asks which ones are still lost.
-///
-/// The request and the response are each a ``Message``.
 package struct LostObjectsCall: NodeCallHandler {
-    /// Layout: is busy flag, and a list of object names.
-    package struct Message: Sendable, Equatable {
+    package struct Message: Sendable, Equatable, BinaryCodable {
         private static let maxObjects = 100_000
 
         package var objects: Set<ObjectName> = []
         /// In a response: reported objects are still being read or uploaded again.
         package var isBusy = false
 
-        func encoded() -> ByteSlice {
-            var out = ByteWriter(capacity: 64)
-            out.write(flag: isBusy)
-            out.write(list: Array(objects.sorted().suffix(Self.maxObjects))) { $1.write(to: &$0) }
-            return out.finishContiguous()
-        }
+        package static let layout = Layout(
+            { Self(objects: Set($1), isBusy: $0) },
+            fields: Field(\.isBusy),
+            Field { Array($0.objects.sorted().suffix(maxObjects)) }
+        ).ignoringTrailingBytes
 
         fileprivate mutating func add(_ other: Message) {
             objects.formUnion(other.objects)
@@ -30,7 +26,11 @@ package struct LostObjectsCall: NodeCallHandler {
         }
     }
 
-    package static let operations: [NodeOperation] = [.lostObjects]
+    private static let call = NodeCall(
+        .lostObjects,
+        request: Message.layout,
+        response: Message.layout
+    )
     private static let timeout = Int64.seconds(1)
 
     let maintenance: [ShardMaintenance]
@@ -54,21 +54,17 @@ package struct LostObjectsCall: NodeCallHandler {
         guard environment.logFormat() >= .level3, let calls = environment.calls() else {
             return sum
         }
-        let request = Message(objects: objects).encoded()
+        let request = Message(objects: objects)
         let others = calls.livePeers.keys.sorted().filter { $0 != environment.leaders.nodeID }
         let responses = await loop.mapInTasks(others) { node in
-            try? Message(
-                decoding: await calls.call(node, .lostObjects, request, within: Self.timeout)
-            )
+            try? await calls.send(Self.call, request, to: node, within: Self.timeout)
         }
         for case let response? in responses { sum.add(response) }
         return sum
     }
 
-    /// `nil` for a malformed request.
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let message = try? Message(decoding: call.payload) else { return nil }
-        return await respond(to: message.objects).encoded()
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { message, _ in await respond(to: message.objects) }]
     }
 
     private func respond(to objects: Set<ObjectName>) async -> Message {
@@ -90,13 +86,5 @@ package struct LostObjectsCall: NodeCallHandler {
             objects: Set(rewriter.lost.ofLeaders.map(\.object)),
             isBusy: rewriter.isReplacingLost
         )
-    }
-}
-
-extension LostObjectsCall.Message {
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        isBusy = try reader.readFlag()
-        objects = Set(try reader.readList(elementBytes: 20, ObjectName.init(from:)))
     }
 }

@@ -5,22 +5,20 @@ import Security
 /// The client in whose name a node forwards a metadata command or a produce.
 ///
 /// From ``FeatureLevel/level3`` on it precedes them; neither begins with the marker by itself.
-///
-///     marker u8 = 255 | node i32 | principal text | host text | listener text
-package struct ForwardedClient: Equatable, Sendable {
+package struct ForwardedClient: Equatable, Sendable, BinaryCodable {
     private static let marker = UInt8.max
 
     /// The node that the client is connected to.
     let node: Int32
     let identity: ClientIdentity
 
-    package func write(to writer: inout ByteWriter) {
-        writer.write(Self.marker)
-        writer.write(node)
-        writer.write(text: identity.principal.description)
-        writer.write(text: identity.host)
-        writer.write(text: identity.listener)
-    }
+    package static let layout = Layout(
+        { Self(node: $0, identity: ClientIdentity(principal: $1, host: $2, listener: $3)) },
+        \.node,
+        \.identity.principal,
+        \.identity.host,
+        \.identity.listener
+    ).prefixed(by: marker) { .unsupportedVersion(Int16($0)) }
 
     package func prepended(to request: ByteSlice) -> ByteSlice {
         var writer = ByteWriter(capacity: 128 + request.count)
@@ -35,15 +33,8 @@ package struct ForwardedClient: Equatable, Sendable {
     ) throws(MalformedBytes) -> (client: Self?, request: ByteSlice) {
         var reader = ByteReader(payload)
         guard try reader.read(UInt8.self) == marker else { return (nil, payload) }
-        let client = Self(
-            node: try reader.read(),
-            identity: ClientIdentity(
-                principal: try reader.readPrincipal(),
-                host: try reader.readText(),
-                listener: try reader.readText()
-            )
-        )
-        return (client, try reader.readSlice(reader.remaining))
+        reader = ByteReader(payload)
+        return (try Self(from: &reader), try reader.readSlice(reader.remaining))
     }
 }
 

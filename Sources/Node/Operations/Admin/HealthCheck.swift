@@ -12,8 +12,6 @@ import WriteAheadLog
 
 /// This node's readiness, and the cluster's health from the status of every node.
 final class HealthCheck: NodeCallHandler {
-    static let operations: [NodeOperation] = [.nodeStatus]
-
     private let cluster: ClusterState
     private let objectStore: ObjectStoreHealth
     private let recoveryPoints: RecoveryPointService?
@@ -134,9 +132,13 @@ final class HealthCheck: NodeCallHandler {
         return report
     }
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
+    var routes: [any NodeCallRoute] {
+        [NodeStatus.call.route { request, _ in await self.status(for: request) }]
+    }
+
+    private func status(for request: ByteSlice) async -> NodeStatus {
         var status = await cluster.status()
-        if call.payload == ReplicaReport.request { status.replicas = await replicaReport() }
-        return status.encoded()
+        if request == ReplicaReport.request { status.replicas = await replicaReport() }
+        return status
     }
 }

@@ -10,15 +10,15 @@ import Security
 
 /// Lists the cluster's nodes, each with the release that it reports.
 struct MemberListing: NodeCallHandler {
-    static let operations: [NodeOperation] = [.release]
-
     let cluster: ClusterState
     let clusterName: String
     let version: String
     let health: HealthCheck
     private let releases = PeerReleases()
 
-    func serve(_ call: NodeCall) async -> ByteSlice? { ByteSlice(version) }
+    var routes: [any NodeCallRoute] {
+        [PeerReleases.call.route { _, _ in version }]
+    }
 
     func members() async -> ClusterMembers {
         let releases = await releases.all(
@@ -72,5 +72,4 @@ struct MemberListing: NodeCallHandler {
         if let raft = broker?.registration.raft { return Self.text(raft) }
         return network.settings.nodes.first { $0.id == id }.map { "\($0.raft)" }
     }
-
 }

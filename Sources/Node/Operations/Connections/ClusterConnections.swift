@@ -21,7 +21,12 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
 
     private typealias Response = (node: Int32, result: Result<ConnectionSelection, Absence>)
 
-    package static let operations: [NodeOperation] = [.connections]
+    /// Workers encode and decode the response, a ``ConnectionSelection``.
+    private static let call = NodeCall(
+        .connections,
+        request: ConnectionQuery.layout,
+        response: .rest
+    )
     /// Within the admin port's deadline, so that the other nodes' rows still arrive.
     private static let timeout = Int64.seconds(3)
 
@@ -47,10 +52,13 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         return await worker.run { Self.json(responses, query) }
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let query = try? ConnectionQuery(decoding: call.payload) else { return nil }
-        let selection = await select(query)
-        return await worker.run { selection.encoded() }
+    package var routes: [any NodeCallRoute] {
+        [
+            Self.call.route { query, _ in
+                let selection = await select(query)
+                return await worker.run { selection.encoded() }
+            }
+        ]
     }
 
     private func nodes(_ parameters: ConsoleParameters) throws(ConsoleError) -> [Int32] {
@@ -76,9 +84,8 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         if node == cluster.nodeID { return .success(await select(query)) }
         guard cluster.hears(node), let network = cluster.network else { return .failure(.down) }
         guard cluster.image.featureLevel >= .level4 else { return .failure(.featureLevel) }
-        let request = query.encoded()
         guard
-            let bytes = try? await network.call(node, .connections, request, within: Self.timeout),
+            let bytes = try? await network.send(Self.call, query, to: node, within: Self.timeout),
             let selection = await worker.run({ try? ConnectionSelection(decoding: bytes) })
         else { return .failure(.unresponsive) }
         return .success(selection)

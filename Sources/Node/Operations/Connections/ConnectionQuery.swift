@@ -8,16 +8,13 @@ import Security
 
 /// Which connections a caller asks for, and in what order.
 ///
-///     version u8 = 1 | shows logins u8 | limit u16 | sort, order, user, client id, host, search as
-///     short texts | port u16
-///
 /// An empty text and port 0 match all.
-struct ConnectionQuery: Sendable {
-    enum Sort: String, CaseIterable {
+struct ConnectionQuery: Sendable, BinaryCodable {
+    enum Sort: String, CaseIterable, BinaryCodable {
         case throughput, `in`, out, requests, bytes, idle, age
     }
 
-    private enum Order: String, CaseIterable { case asc, desc }
+    private enum Order: String, CaseIterable, BinaryCodable { case asc, desc }
 
     /// So many of the longest rows fit into one call between nodes.
     static let maxRows = 1_000
@@ -32,6 +29,21 @@ struct ConnectionQuery: Sendable {
     private let search: String
     private let port: UInt16
 
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\.showsLogins, as: .nonZero),
+        Field(\.limit, as: Layout<Int>.uint16.map({ min($0, maxRows) }, encoding: { $0 })),
+        Field(\.sort),
+        Field(\.order),
+        Field(\.user, as: .shortText),
+        Field(\.clientID, as: .shortText),
+        Field(\.host, as: .shortText),
+        Field(\.search, as: .shortText),
+        Field(\.port)
+    ).version(1).ignoringTrailingBytes
+}
+
+extension ConnectionQuery {
     /// The token's holder and anonymous callers must not learn who has logged in, or from where.
     init(_ parameters: ConsoleParameters, for caller: ConsoleCaller.Kind) throws(ConsoleError) {
         func text(_ name: String) throws(ConsoleError) -> String {
@@ -100,34 +112,5 @@ struct ConnectionQuery: Sendable {
         case .idle: Double(row.idleMilliseconds)
         case .age: Double(row.ageMilliseconds)
         }
-    }
-
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 128)
-        writer.write(UInt8(1))
-        writer.write(UInt8(showsLogins ? 1 : 0))
-        writer.write(UInt16(limit))
-        for text in [sort.rawValue, order.rawValue, user, clientID, host, search] {
-            writer.write(shortText: text)
-        }
-        writer.write(port)
-        return writer.finishContiguous()
-    }
-
-    init(decoding slice: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(slice)
-        let version: UInt8 = try reader.read()
-        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
-        showsLogins = try reader.read(UInt8.self) != 0
-        limit = min(Int(try reader.read(UInt16.self)), Self.maxRows)
-        guard let sort = Sort(rawValue: try reader.readShortText()),
-            let order = Order(rawValue: try reader.readShortText())
-        else { throw .unsupportedVersion(Int16(version)) }
-        (self.sort, self.order) = (sort, order)
-        user = try reader.readShortText()
-        clientID = try reader.readShortText()
-        host = try reader.readShortText()
-        search = try reader.readShortText()
-        port = try reader.read()
     }
 }

@@ -7,13 +7,9 @@ import Security
 
 /// A connection as the list shows it.
 ///
-///     node i32 | id i64 | login u8 | listener, security protocol, principal, host, mechanism, client id,
-///     software, its version, last API as short texts | port u16 | opened, age, idle in ms i64 | requests in
-///     progress i32 | requests, bytes in, bytes out i64 | the rates of those three as doubles
-///
 /// An empty text is an unknown or hidden one.
-struct ConnectionRow: Sendable {
-    enum Login: UInt8 {
+struct ConnectionRow: Sendable, BinaryCodable {
+    enum Login: UInt8, BinaryCodable {
         /// The listener admits the client without one.
         case anonymous
         case pending
@@ -42,6 +38,36 @@ struct ConnectionRow: Sendable {
     private(set) var total = ConnectionTraffic.Counts()
     let rates: ConnectionTraffic.Rates
 
+    static let layout = Layout(
+        Self.init,
+        fields: Field(\.node),
+        Field(\.id),
+        Field(\.login),
+        Field(\.listener, as: .shortText),
+        Field(\.securityProtocol, as: .shortText),
+        Field(\.principal, as: .shortText),
+        Field(\.host, as: .shortText),
+        Field(\.mechanism, as: .shortText),
+        Field(\.clientID, as: .shortText),
+        Field(\.softwareName, as: .shortText),
+        Field(\.softwareVersion, as: .shortText),
+        Field(\.lastAPI, as: .shortText),
+        Field(\.port),
+        Field(\.openedMilliseconds),
+        Field(\.ageMilliseconds),
+        Field(\.idleMilliseconds),
+        Field(\.requestsInProgress),
+        Field(\.total, as: counts),
+        Field(\.rates)
+    )
+
+    private static let counts = Layout.constant(ConnectionTraffic.Counts())
+        .then(\.requests)
+        .then(\.bytesIn)
+        .then(\.bytesOut)
+}
+
+extension ConnectionRow {
     /// Whether the caller may not see its principal and address.
     var isHidden: Bool { host.isEmpty }
     var address: String { isHidden ? "" : "\(SocketAddress(host: host, port: port))" }
@@ -101,52 +127,14 @@ struct ConnectionRow: Sendable {
             "bytes_out": .integer(total.bytesOut), "rates": rates.json,
         ])
     }
-
-    func write(to writer: inout ByteWriter) {
-        writer.write(node)
-        writer.write(id)
-        writer.write(login.rawValue)
-        let texts = [
-            listener, securityProtocol, principal, host, mechanism, clientID, softwareName,
-            softwareVersion, lastAPI,
-        ]
-        for text in texts { writer.write(shortText: text) }
-        writer.write(port)
-        writer.write(openedMilliseconds)
-        writer.write(ageMilliseconds)
-        writer.write(idleMilliseconds)
-        writer.write(requestsInProgress)
-        for count in [total.requests, total.bytesIn, total.bytesOut] { writer.write(count) }
-        rates.write(to: &writer)
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        (node, id) = (try reader.read(), try reader.read())
-        let raw: UInt8 = try reader.read()
-        guard let known = Login(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
-        login = known
-        listener = try reader.readShortText()
-        securityProtocol = try reader.readShortText()
-        principal = try reader.readShortText()
-        host = try reader.readShortText()
-        mechanism = try reader.readShortText()
-        clientID = try reader.readShortText()
-        softwareName = try reader.readShortText()
-        softwareVersion = try reader.readShortText()
-        lastAPI = try reader.readShortText()
-        port = try reader.read()
-        openedMilliseconds = try reader.read()
-        ageMilliseconds = try reader.read()
-        idleMilliseconds = try reader.read()
-        requestsInProgress = try reader.read()
-        total.requests = try reader.read()
-        total.bytesIn = try reader.read()
-        total.bytesOut = try reader.read()
-        rates = try ConnectionTraffic.Rates(from: &reader)
-    }
 }
 
-extension ConnectionTraffic.Rates {
+extension ConnectionTraffic.Rates: BinaryCodable {
+    package static let layout = Layout.constant(Self())
+        .then(\.requests)
+        .then(\.bytesIn)
+        .then(\.bytesOut)
+
     /// Rounded up, so that only a silent connection has a rate of 0.
     var json: JSONValue {
         func whole(_ rate: Double) -> JSONValue { .optional(Int64(exactly: rate.rounded(.up))) }
@@ -160,16 +148,5 @@ extension ConnectionTraffic.Rates {
         requests += other.requests
         bytesIn += other.bytesIn
         bytesOut += other.bytesOut
-    }
-
-    func write(to writer: inout ByteWriter) {
-        for rate in [requests, bytesIn, bytesOut] { writer.write(rate.bitPattern) }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        self.init()
-        requests = Double(bitPattern: try reader.read())
-        bytesIn = Double(bitPattern: try reader.read())
-        bytesOut = Double(bitPattern: try reader.read())
     }
 }

@@ -57,16 +57,15 @@ struct ClientPages {
     /// Each instance once, from the node that it pushed to last.
     private func gather(_ id: KafkaUUID?) async -> (found: [Found], missing: [Int32]) {
         guard client.image.featureLevel >= .level3 else { return ([], []) }
-        let (request, own) = (ClientMetricsCall.request(for: id), client.cluster.nodeID)
         let responses = await client.concurrently(client.cluster.nodeIDs) { [client] node in
-            guard node == own else { return try await client.call(node, .clientMetrics, request) }
-            let call = NodeCall(operation: .clientMetrics, payload: request, sender: own)
-            return await client.sources.clientMetrics.serve(call) ?? ByteSlice()
+            node == client.cluster.nodeID
+                ? await client.sources.clientMetrics.respond(to: id)
+                : try await client.send(ClientMetricsCall.call, id, to: node)
         }
         return await client.worker.run {
             var (found, missing) = ([Found](), [Int32]())
             for (node, response) in responses {
-                guard let reports = try? ClientMetricsCall.reports(in: response.get()) else {
+                guard let reports = try? ClientReport.listLayout.decode(response.get()) else {
                     missing.append(node)
                     continue
                 }

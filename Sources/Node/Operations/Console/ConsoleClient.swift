@@ -164,17 +164,17 @@ struct ConsoleClient: Sendable {
         let results = await concurrently(cluster.nodeIDs) { node in
             node == cluster.nodeID
                 ? await sources.service.activity.current()
-                : try NodeActivity(decoding: await call(node, .nodeActivity, ByteSlice()))
+                : try await send(ConsoleService.activityCall, (), to: node)
         }
         return results.reduce(into: [:]) { $0[$1.item] = try? $1.result.get() }
     }
 
-    func call(
-        _ node: Int32,
-        _ operation: NodeOperation,
-        _ payload: ByteSlice,
+    func send<Request, Response>(
+        _ call: NodeCall<Request, Response>,
+        _ request: Request,
+        to node: Int32,
         within timeout: Int64 = callTimeout
-    ) async throws(ConsoleError) -> ByteSlice {
+    ) async throws(ConsoleError) -> Response {
         guard image.featureLevel >= .level2 else {
             throw ConsoleError(503, "node \(node) has this; use its console, or finish the upgrade")
         }
@@ -182,12 +182,16 @@ struct ConsoleClient: Sendable {
             throw ConsoleError(503, "node \(node) is down; retry once another has taken over")
         }
         do {
-            return try await network.call(node, operation, payload, within: timeout)
+            return try await network.send(call, request, to: node, within: timeout)
         } catch {
-            throw ConsoleError(
-                error == .timedOut ? 504 : 503,
-                "node \(node) did not respond; retry"
-            )
+            switch error {
+            case .malformedResponse(let cause): throw ConsoleError(500, "\(cause)")
+            case .failed(let error):
+                throw ConsoleError(
+                    error == .timedOut ? 504 : 503,
+                    "node \(node) did not respond; retry"
+                )
+            }
         }
     }
 
@@ -222,7 +226,7 @@ struct ConsoleClient: Sendable {
         let bytes =
             node == cluster.nodeID
             ? await sources.service.respond(to: forwarded)
-            : try await call(node, .consoleRequest, forwarded.encoded(), within: timeout)
+            : try await send(ConsoleService.requestCall, forwarded, to: node, within: timeout)
         if bytes == ByteSlice(ForwardedRequest.loginRequired) {
             throw ConsoleError(
                 403,

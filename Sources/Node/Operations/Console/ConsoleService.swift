@@ -19,7 +19,16 @@ package final class ConsoleService: NodeCallHandler {
         func ended(_ response: PendingResponse) { done.fire() }
     }
 
-    package static let operations: [NodeOperation] = [.consoleRequest, .nodeActivity]
+    static let requestCall = NodeCall(
+        .consoleRequest,
+        request: ForwardedRequest.layout,
+        response: .rest
+    )
+    static let activityCall = NodeCall(
+        .nodeActivity,
+        request: .nothing,
+        response: NodeActivity.layout
+    )
 
     package let activity: ActivityRecorder
     let history: ClusterHistory
@@ -53,9 +62,14 @@ package final class ConsoleService: NodeCallHandler {
         )
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard call.operation == .consoleRequest else { return await activity.current().encoded() }
-        guard let request = try? ForwardedRequest(decoding: call.payload) else { return nil }
+    package var routes: [any NodeCallRoute] {
+        [
+            Self.requestCall.route { request, _ in await self.respondToPeer(request) },
+            Self.activityCall.route { _, _ in await self.activity.current() },
+        ]
+    }
+
+    private func respondToPeer(_ request: ForwardedRequest) async -> ByteSlice {
         guard admits(request) else { return ByteSlice(ForwardedRequest.loginRequired) }
         let response = await respond(to: request)
         return response.count <= PeerCalls.Limits().maxPayloadBytes ? response : ByteSlice()

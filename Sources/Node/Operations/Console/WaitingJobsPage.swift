@@ -108,9 +108,7 @@ struct WaitingJobsPage {
         let response =
             leader == client.cluster.nodeID
             ? await client.sources.shares.waitingJobs.respond(to: request)
-            : try WaitingJobsCall.Response(
-                decoding: await client.call(leader, .waitingJobs, request.encoded())
-            )
+            : try await client.send(WaitingJobsCall.call, request, to: leader)
         try ConsoleError.check(response.error.rawValue)
         return response.jobs
     }

@@ -15,7 +15,17 @@ import Synchronization
 /// Each node records its own part, and a request sums the parts. What a node has not said in time
 /// is unknown, and so is the history of a release before feature level 4. Nothing here checks ACLs.
 package final class ClusterHistory: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.topicHistory, .groupHistory]
+    /// Workers encode and decode the responses of both calls.
+    private static let trafficCall = NodeCall(
+        .topicHistory,
+        request: TrafficRequest.layout,
+        response: .rest
+    )
+    private static let groupCall = NodeCall(
+        .groupHistory,
+        request: GroupHistoryRequest.layout,
+        response: .rest
+    )
     /// Of `memory.bytes`, for topics; groups get as much again.
     private static let memoryDivisor = 32
     private static let timeout = Int64.seconds(1)
@@ -73,7 +83,7 @@ package final class ClusterHistory: NodeCallHandler {
     /// `nil` if a node did not say, or has come or gone.
     private func changedTopics() async -> Set<KafkaUUID>? {
         if nodeCount > 1 { await cluster.loop.sleep(nanoseconds: Self.peerDelay) }
-        let found: [Int32: TopicIDs] = await ask(.topicHistory, TrafficRequest.changedTopics)
+        let found: [Int32: TopicIDs] = await ask(.changedTopics)
         let nodes = Set(found.keys)
         let earlier = reporters.withLock { reporters in
             defer { reporters = nodes }
@@ -89,7 +99,7 @@ package final class ClusterHistory: NodeCallHandler {
 
     /// The traffic of the last seconds on the nodes that responded.
     func currentTraffic() async -> [CurrentTraffic] {
-        let found: [Int32: CurrentTraffic] = await ask(.topicHistory, TrafficRequest.current)
+        let found: [Int32: CurrentTraffic] = await ask(.current)
         return Array(found.values)
     }
 
@@ -103,8 +113,7 @@ package final class ClusterHistory: NodeCallHandler {
 
     func json(of topic: MetadataImage.Topic) async -> JSONValue {
         let found: [Int32: NodeHistory<TrafficFigures>] = await ask(
-            .topicHistory,
-            TrafficRequest.history(TopicIDs(ids: [topic.id]))
+            .history(TopicIDs(ids: [topic.id]))
         )
         return await worker.run {
             MergedHistory(Array(found.values)).json(partitions: topic.partitions.count)
@@ -117,7 +126,7 @@ package final class ClusterHistory: NodeCallHandler {
             group: group.id
         )
         let found: [Int32: NodeHistory<GroupFigures>] =
-            topics.isEmpty ? [:] : await ask(.groupHistory, request)
+            topics.isEmpty ? [:] : await ask(request)
         return await worker.run {
             let partitions = topics.reduce(0) { $0 + $1.partitions.count }
             return MergedHistory(Array(found.values))
@@ -127,55 +136,72 @@ package final class ClusterHistory: NodeCallHandler {
 
     // MARK: Calls
 
-    private func ask<Response: StatisticsItem>(
-        _ operation: NodeOperation,
-        _ request: some StatisticsItem
+    private func ask<Response: BinaryCodable & Sendable>(
+        _ request: TrafficRequest
     ) async -> [Int32: Response] {
-        let (payload, nodes) = (request.payload, cluster.nodeIDs)
-        let responses = await cluster.loop.mapInTasks(nodes) { [self] in
-            await call($0, operation, payload)
+        let nodes = cluster.nodeIDs
+        let responses = await cluster.loop.mapInTasks(nodes) { [self] node in
+            node == cluster.nodeID
+                ? await respond(to: request) : await send(Self.trafficCall, request, to: node)
         }
-        return await worker.run {
+        return await decode(responses, of: nodes)
+    }
+
+    private func ask(_ request: GroupHistoryRequest) async -> [Int32: NodeHistory<GroupFigures>] {
+        let nodes = cluster.nodeIDs
+        let responses = await cluster.loop.mapInTasks(nodes) { [self] node in
+            node == cluster.nodeID
+                ? await respond(to: request) : await send(Self.groupCall, request, to: node)
+        }
+        return await decode(responses, of: nodes)
+    }
+
+    private func decode<Response: BinaryCodable & Sendable>(
+        _ responses: [ByteSlice?],
+        of nodes: [Int32]
+    ) async -> [Int32: Response] {
+        await worker.run {
             zip(nodes, responses).reduce(into: [Int32: Response]()) { found, response in
-                found[response.0] = response.1.flatMap { try? Response(payload: $0) }
+                found[response.0] = response.1.flatMap { try? Response(decoding: $0) }
             }
         }
     }
 
-    private func call(
-        _ node: Int32,
-        _ operation: NodeOperation,
-        _ payload: ByteSlice
+    private func send<Request>(
+        _ call: NodeCall<Request, ByteSlice>,
+        _ request: Request,
+        to node: Int32
     ) async -> ByteSlice? {
-        guard node != cluster.nodeID else {
-            return await serve(NodeCall(operation: operation, payload: payload, sender: node))
-        }
         guard let network = cluster.network, let incarnation = network.livePeers[node],
             NodeIncarnation.supportedLevel(of: incarnation) >= .level4
         else { return nil }
-        return try? await network.call(node, operation, payload, within: Self.timeout)
+        return try? await network.send(call, request, to: node, within: Self.timeout)
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard call.operation == .topicHistory else {
-            return await worker.run { [self] in
-                guard let request = try? GroupHistoryRequest(payload: call.payload) else {
-                    return nil
-                }
-                let topics = request.topics.ids
-                let led = traffic.history(of: topics)
-                return groups.history(of: request.group, in: topics, traffic: led).payload
-            }
+    package var routes: [any NodeCallRoute] {
+        [
+            Self.trafficCall.route { request, _ in await self.respond(to: request) },
+            Self.groupCall.route { request, _ in await self.respond(to: request) },
+        ]
+    }
+
+    private func respond(to request: GroupHistoryRequest) async -> ByteSlice {
+        await worker.run { [self] in
+            let topics = request.topics.ids
+            let led = traffic.history(of: topics)
+            return groups.history(of: request.group, in: topics, traffic: led).encoded()
         }
-        switch try? TrafficRequest(payload: call.payload) {
+    }
+
+    private func respond(to request: TrafficRequest) async -> ByteSlice {
+        switch request {
         case .current:
             let current = await traffic.current(nodes: nodeCount)
-            return await worker.run { current.payload }
+            return await worker.run { current.encoded() }
         case .changedTopics:
-            return await worker.run { [self] in TopicIDs(ids: traffic.changedTopics).payload }
+            return await worker.run { [self] in TopicIDs(ids: traffic.changedTopics).encoded() }
         case .history(let topics):
-            return await worker.run { [self] in traffic.history(of: topics.ids).payload }
-        case nil: return nil
+            return await worker.run { [self] in traffic.history(of: topics.ids).encoded() }
         }
     }
 }

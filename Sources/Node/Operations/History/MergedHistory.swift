@@ -1,3 +1,4 @@
+import Bytes
 import Partitions
 import Platform
 
@@ -34,7 +35,7 @@ extension [SampleInterval] {
 }
 
 /// The samples of all nodes that responded, by interval.
-struct MergedHistory<Figures: StatisticsItem>: Sendable {
+struct MergedHistory<Figures: BinaryCodable & Sendable>: Sendable {
     typealias Step = (time: Int64, parts: [NodeHistory<Figures>.Sample])
 
     private let isLimited: Bool

@@ -20,7 +20,12 @@ import WriteCaching
 /// left out, never taken for zero; so is all of other nodes below feature level 2. Nothing here
 /// checks ACLs.
 package final class ClusterStatistics: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.statistics]
+    /// Each case of the request has its own type of response.
+    private static let call = NodeCall(
+        .statistics,
+        request: StatisticsRequest.layout,
+        response: .rest
+    )
     static let timeout = Int64.milliseconds(500)
     /// For one group: without its coordinator there is no partial result.
     private static let coordinatorTimeout = Int64.seconds(2)
@@ -264,7 +269,7 @@ package final class ClusterStatistics: NodeCallHandler {
                             node == nodeID
                             ? await here(items)
                             : await call(node, request(items), until: deadline)
-                                .flatMap { try? Value.decode($0, count: items.count) }
+                                .flatMap { try? Value.list(count: items.count).decode($0) }
                         return zip(items, values ?? []).compactMap { item, value in
                             value.map { (node, item, $0) }
                         }
@@ -284,11 +289,15 @@ package final class ClusterStatistics: NodeCallHandler {
         guard let calls, calls.livePeers[node] != nil, left > 0,
             published.current.featureLevel >= .level2
         else { return nil }
-        return try? await calls.call(node, .statistics, request.encoded(), within: left)
+        return try? await calls.send(Self.call, request, to: node, within: left)
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        switch try? StatisticsRequest(decoding: call.payload) {
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await self.respond(to: request) }]
+    }
+
+    private func respond(to request: StatisticsRequest) async -> ByteSlice {
+        switch request {
         case .replicas(let groups): return ReplicaStatistics.encode(await replicas(of: groups))
         case .fullReplicas(let groups): return FullReplica.encode(await fullReplicas(of: groups))
         case .backlogs(let offsets): return Backlog.encode(await backlogs.backlogs(of: offsets))
@@ -296,7 +305,6 @@ package final class ClusterStatistics: NodeCallHandler {
         case .groups(let selection, let after):
             let all = await localGroups(selection)
             return await worker.run { all.page(after: after).encoded() }
-        case nil: return nil
         }
     }
 }

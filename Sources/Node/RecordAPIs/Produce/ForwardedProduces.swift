@@ -11,7 +11,8 @@ import Platform
 /// space. None waits for memory here, because that memory may be held by a request of the calling
 /// node, which waits for this one.
 package actor ForwardedProduces: LoopActor, NodeCallHandler {
-    package static let operations: [NodeOperation] = [.forwardProduce]
+    /// Both messages are a ``ForwardedProduce``; the memory budget counts the request's bytes.
+    private static let call = NodeCall(.forwardProduce, request: .rest, response: .rest)
 
     package nonisolated let loop: EventLoop
 
@@ -43,9 +44,12 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         self.loop = loop
     }
 
-    /// The response to a ``ForwardedProduce``; `nil` if that is malformed.
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        let payload = call.payload
+    package nonisolated var routes: [any NodeCallRoute] {
+        [Self.call.route { payload, _ in await self.respond(to: payload) }]
+    }
+
+    /// `nil` if the request is malformed.
+    private func respond(to payload: ByteSlice) async -> ByteSlice? {
         guard let (client, bytes) = try? ForwardedClient.split(payload),
             var request = try? ForwardedProduce.decodeRequest(bytes)
         else { return nil }

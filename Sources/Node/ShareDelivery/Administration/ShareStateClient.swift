@@ -11,11 +11,6 @@ import RaftRuntime
 /// Changes and describes a share group's state at the leaders of its partitions.
 ///
 /// Kept topics are included: their partitions run on. Each call makes one attempt per partition, and has one result for each, in their order.
-///
-///     call      group as u32 length and bytes, then per partition its Raft group u64,
-///               and for a change a state epoch i64 and the action
-///     response  per partition an error i16, or a ``SharePartitionSummary``, or for a read an
-///               error i16, a flag, and if that is set a ``SavedDelivery``
 package final class ShareStateClient: Sendable {
     /// Keeps a call and its response far below the limit of payloads.
     static let maxPartitionsPerCall = 4_096
@@ -38,11 +33,21 @@ package final class ShareStateClient: Sendable {
         let partitions = changes.map {
             SharePartitionID(topicID: $0.topicID, partition: $0.partition)
         }
-        return await call(.changeShareState, group, partitions, on: loop, failure: { $0 }) {
-            $1.write(changes[$0].stateEpoch)
-            changes[$0].action.write(to: &$1)
-        } decode: {
-            try ErrorCode(from: &$0)
+        return await callLeaders(of: partitions, failure: { $0 }) { node, targets in
+            let items = targets.map { target in
+                let change = changes[target.place]
+                return ShareStateServer.Change(
+                    groupID: target.groupID,
+                    stateEpoch: change.stateEpoch,
+                    action: change.action
+                )
+            }
+            let request = ShareStateServer.Request(group: group, items: items)
+            return Task(executorPreference: loop) { [self] in
+                node == environment.leaders.nodeID
+                    ? await local.change(request)
+                    : await send(ShareStateServer.changeCall, request, to: node)
+            }
         }
     }
 
@@ -51,12 +56,13 @@ package final class ShareStateClient: Sendable {
         _ partitions: [SharePartitionID],
         on loop: EventLoop
     ) async -> [SharePartitionSummary] {
-        await call(.describeShareState, group, partitions, on: loop, failure: { .init(error: $0) })
-        {
-            _,
-            _ in
-        } decode: {
-            try SharePartitionSummary(from: &$0)
+        await callLeaders(of: partitions, failure: { .init(error: $0) }) { node, targets in
+            let request = ShareStateServer.Request(group: group, items: targets.map(\.groupID))
+            return Task(executorPreference: loop) { [self] in
+                node == environment.leaders.nodeID
+                    ? await local.describe(request)
+                    : await send(ShareStateServer.describeCall, request, to: node)
+            }
         }
     }
 
@@ -66,9 +72,13 @@ package final class ShareStateClient: Sendable {
         _ partitions: [SharePartitionID],
         on loop: EventLoop
     ) async -> [(error: ErrorCode, state: SavedDelivery?)] {
-        await call(.readShareState, group, partitions, on: loop, failure: { ($0, nil) }) { _, _ in
-        } decode: {
-            (try ErrorCode(from: &$0), try $0.readFlag() ? try SavedDelivery(from: &$0) : nil)
+        await callLeaders(of: partitions, failure: { ($0, SavedDelivery?.none) }) { node, targets in
+            let request = ShareStateServer.Request(group: group, items: targets.map(\.groupID))
+            return Task(executorPreference: loop) { [self] in
+                node == environment.leaders.nodeID
+                    ? await local.read(request)
+                    : await send(ShareStateServer.readCall, request, to: node)
+            }
         }
     }
 
@@ -97,14 +107,11 @@ package final class ShareStateClient: Sendable {
         return results
     }
 
-    private func call<Value>(
-        _ operation: NodeOperation,
-        _ group: String,
-        _ partitions: [SharePartitionID],
-        on loop: EventLoop,
+    /// One result per partition; `start` begins the call for some partitions of one leader.
+    private func callLeaders<Value: Sendable>(
+        of partitions: [SharePartitionID],
         failure: (ErrorCode) -> Value,
-        encode: (_ place: Int, inout ByteWriter) -> Void,
-        decode: (inout ByteReader) throws -> Value
+        start: (_ leader: Int32, ArraySlice<ShareTarget>) -> Task<[Value]?, Never>
     ) async -> [Value] {
         var results = partitions.map { _ in failure(.requestTimedOut) }
         var byNode: [Int32: [ShareTarget]] = [:]
@@ -122,41 +129,27 @@ package final class ShareStateClient: Sendable {
                 results[place] = failure(error.code)
             }
         }
-        var calls: [(targets: ArraySlice<ShareTarget>, task: Task<ByteSlice?, Never>)] = []
+        var calls: [(targets: ArraySlice<ShareTarget>, task: Task<[Value]?, Never>)] = []
         for (node, all) in byNode.sorted(by: { $0.key < $1.key }) {
             for first in stride(from: 0, to: all.count, by: Self.maxPartitionsPerCall) {
                 let targets = all[first...].prefix(Self.maxPartitionsPerCall)
-                var out = ByteWriter(capacity: 256)
-                out.write(group: group)
-                for target in targets {
-                    out.write(target.groupID)
-                    encode(target.place, &out)
-                }
-                let payload = out.finishContiguous()
-                let task = Task(executorPreference: loop) {
-                    await self.send(operation, payload, to: node)
-                }
-                calls.append((targets, task))
+                calls.append((targets, start(node, targets)))
             }
         }
         for (targets, task) in calls {
-            var reader = ByteReader(await task.value ?? ByteSlice())
-            for target in targets {
-                if let result = try? decode(&reader) { results[target.place] = result }
+            for (target, result) in zip(targets, await task.value ?? []) {
+                results[target.place] = result
             }
         }
         return results
     }
 
-    private func send(
-        _ operation: NodeOperation,
-        _ payload: ByteSlice,
+    private func send<Request, Response>(
+        _ call: NodeCall<Request, Response>,
+        _ request: Request,
         to node: Int32
-    ) async -> ByteSlice? {
-        guard node != environment.leaders.nodeID else {
-            return await local.serve(NodeCall(operation: operation, payload: payload, sender: node))
-        }
-        return try? await environment.calls()?.call(node, operation, payload, within: Self.timeout)
+    ) async -> Response? {
+        try? await environment.calls()?.send(call, request, to: node, within: Self.timeout)
     }
 }
 

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
+import NodeCore
 
 /// What a group's coordinator asks of a partition's leader.
 package struct ShareStateChange: Sendable, Equatable {
@@ -26,42 +27,37 @@ package struct ShareStateChange: Sendable, Equatable {
     }
 }
 
-/// Layout: kind u8, then an i64, which is an offset for 3, milliseconds for 4, and for 5 the
-/// length of the bytes that follow.
-extension ShareStateChange.Action {
-    func write(to out: inout ByteWriter) {
-        let (kind, number): (UInt8, Int64) =
-            switch self {
-            case .delete: (0, 0)
-            case .start(.latest): (1, 0)
-            case .start(.earliest): (2, 0)
-            case .start(.offset(let offset)): (3, offset)
-            case .start(.duration(let milliseconds)): (4, milliseconds)
-            case .restore(let progress): (5, Int64(progress.count))
-            }
-        out.write(kind)
-        out.write(number)
-        if case .restore(let progress) = self { out.write(progress) }
+/// Every case begins with an i64, which is 0 if it has no value.
+extension ShareStateChange.Action: BinaryCodable {
+    package static let layout = Layout<Self>(cases: [
+        constant(0, .delete),
+        constant(1, .start(.latest)),
+        constant(2, .start(.earliest)),
+        Case(3, { .start(.offset($0)) }) {
+            if case .start(.offset(let offset)) = $0 { offset } else { nil }
+        },
+        Case(4, { .start(.duration(milliseconds: $0)) }, as: Int64.layout.nonNegative) {
+            if case .start(.duration(let milliseconds)) = $0 { milliseconds } else { nil }
+        },
+        Case(5, Self.restore, as: progress) {
+            if case .restore(let progress) = $0 { progress } else { nil }
+        },
+    ])
+
+    private static func constant(_ tag: UInt8, _ action: Self) -> Case<Self> {
+        Case(tag, { (_: Int64) in action }) { $0 == action ? 0 : nil }
     }
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        let (kind, number) = (try reader.read(UInt8.self), try reader.readInt64())
-        switch kind {
-        case 0: self = .delete
-        case 1: self = .start(.latest)
-        case 2: self = .start(.earliest)
-        case 3: self = .start(.offset(number))
-        case 4 where number >= 0: self = .start(.duration(milliseconds: number))
-        case 5 where number >= 0: self = .restore(try reader.readSlice(Int(number)))
-        default: throw .unsupportedVersion(Int16(kind))
-        }
+    private static let progress = Layout<ByteSlice>(minimumSize: 8) { bytes, writer in
+        writer.write(Int64(bytes.count))
+        writer.write(bytes)
+    } read: { (reader) throws(MalformedBytes) in
+        try reader.readSlice(Layout<Int>.int64.nonNegative.read(&reader))
     }
 }
 
 /// How far a share group is in one partition.
-///
-///     error i16, leader epoch i32, then the other properties in their order, each an i64
-package struct SharePartitionSummary: Sendable, Equatable {
+package struct SharePartitionSummary: Sendable, Equatable, BinaryCodable {
     package var error: ErrorCode
     package var leaderEpoch: Int32 = -1
     /// -1 where the group has not started.
@@ -85,25 +81,18 @@ package struct SharePartitionSummary: Sendable, Equatable {
     /// Records that workers hold or could get now; an upper bound.
     package var ready: Int64 { max(0, lag &- waiting &- archiving) }
 
-    func write(to out: inout ByteWriter) {
-        out.write(error.rawValue)
-        out.write(leaderEpoch)
-        for number in [
-            startOffset, lag, inFlight, waiting, archiving, redeliveries, deadLetters, discarded,
-            expired, oldestTimestamp ?? -1,
-        ] { out.write(number) }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        error = try ErrorCode(from: &reader)
-        leaderEpoch = try reader.read()
-        (startOffset, lag) = (try reader.read(), try reader.read())
-        (inFlight, waiting, archiving) = (try reader.read(), try reader.read(), try reader.read())
-        (redeliveries, deadLetters) = (try reader.read(), try reader.read())
-        (discarded, expired) = (try reader.read(), try reader.read())
-        let timestamp = try reader.readInt64()
-        oldestTimestamp = timestamp < 0 ? nil : timestamp
-    }
+    package static let layout = Layout(Self.init(error:), fields: Field(\.error, as: .anyErrorCode))
+        .then(\.leaderEpoch)
+        .then(\.startOffset)
+        .then(\.lag)
+        .then(\.inFlight)
+        .then(\.waiting)
+        .then(\.archiving)
+        .then(\.redeliveries)
+        .then(\.deadLetters)
+        .then(\.discarded)
+        .then(\.expired)
+        .then(\.oldestTimestamp, as: Int64.layout.orNegative)
 }
 
 extension PrivateTag {
@@ -112,10 +101,4 @@ extension PrivateTag {
     /// Each partition of the response then has the group's ``ShareProgress`` under the same tag, or
     /// nothing under it if the response is full: ask again for those partitions.
     package static let shareProgress: UInt32 = 10_030
-}
-
-extension ErrorCode {
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        self = ErrorCode(rawValue: try reader.read()) ?? .unknownServerError
-    }
 }

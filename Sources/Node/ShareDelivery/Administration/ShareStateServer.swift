@@ -12,29 +12,47 @@ import RaftRuntime
 
 /// Serves the calls of a ``ShareStateClient`` for the partitions that this node leads.
 struct ShareStateServer: NodeCallHandler {
-    /// A call's partitions; a description has no changes.
-    struct Request {
+    /// A share group, and an item per partition.
+    struct Request<Item: BinaryCodable & Sendable>: Sendable, BinaryCodable {
         let group: String
-        var groupIDs: [UInt64] = []
-        var changes: [(stateEpoch: Int64, action: ShareStateChange.Action)] = []
+        let items: [Item]
 
-        init(_ call: NodeCall) throws(MalformedBytes) {
-            var reader = ByteReader(call.payload)
-            group = try reader.readGroup()
-            while reader.remaining > 0 {
-                guard groupIDs.count < ShareStateClient.maxPartitionsPerCall else {
-                    throw .trailingBytes(reader.remaining)
-                }
-                groupIDs.append(try reader.read())
-                guard call.operation == .changeShareState else { continue }
-                changes.append((try reader.read(), try ShareStateChange.Action(from: &reader)))
-            }
+        static var layout: Layout<Self> {
+            Layout(
+                Self.init,
+                fields: Field({ $0.group }, as: .longText),
+                Field(
+                    { $0.items },
+                    as: .repeated(Item.layout, limit: ShareStateClient.maxPartitionsPerCall)
+                )
+            )
         }
     }
 
-    static let operations: [NodeOperation] = [
-        .changeShareState, .describeShareState, .readShareState,
-    ]
+    struct Change: Sendable, BinaryCodable {
+        let groupID: UInt64
+        let stateEpoch: Int64
+        let action: ShareStateChange.Action
+
+        static let layout = Layout(Self.init, \.groupID, \.stateEpoch, \.action)
+    }
+
+    static let changeCall = NodeCall(
+        .changeShareState,
+        request: Request<Change>.layout,
+        response: .results(.anyErrorCode)
+    )
+    /// The items of this call and of the next are Raft groups.
+    static let describeCall = NodeCall(
+        .describeShareState,
+        request: Request<UInt64>.layout,
+        response: .results(SharePartitionSummary.layout)
+    )
+    static let readCall = NodeCall(
+        .readShareState,
+        request: Request<UInt64>.layout,
+        response: .results(.pair(.anyErrorCode, SavedDelivery?.layout))
+    )
     /// Of the states in one response; the others are reported by their start offsets alone.
     private static let maxProgressBytes = 4 << 20
     private static let searchTimeout = Int64.seconds(4)
@@ -42,52 +60,46 @@ struct ShareStateServer: NodeCallHandler {
     let shards: [ShareShard]
     let metadata: MetadataService
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? Request(call) else { return nil }
-        let places = Array(request.groupIDs.indices)
-        var out = ByteWriter(capacity: 64)
-        guard call.operation != .readShareState else { return await readStates(request) }
-        guard call.operation == .changeShareState else {
-            let summaries = await metadata.loop.mapInTasks(places) {
-                await Self.describe(
-                    request.group,
-                    in: request.groupIDs[$0],
-                    on: shard(of: request.groupIDs[$0])
-                )
-            }
-            for summary in summaries { summary.write(to: &out) }
-            return out.finishContiguous()
+    var routes: [any NodeCallRoute] {
+        [
+            Self.changeCall.route { request, _ in await change(request) },
+            Self.describeCall.route { request, _ in await describe(request) },
+            Self.readCall.route { request, _ in await read(request) },
+        ]
+    }
+
+    func describe(_ request: Request<UInt64>) async -> [SharePartitionSummary] {
+        await metadata.loop.mapInTasks(request.items) {
+            await Self.describe(request.group, in: $0, on: shard(of: $0))
         }
+    }
+
+    /// `nil` refuses the call.
+    func change(_ request: Request<Change>) async -> [ErrorCode]? {
         // So the first delivery follows the configuration that was set before the group started.
         guard let image = try? await metadata.linearizableImage(), image.featureLevel >= .level3
         else { return nil }
-        let errors = await metadata.loop.mapInTasks(places) {
-            await Self.change(request, at: $0, on: shard(of: request.groupIDs[$0]))
+        return await metadata.loop.mapInTasks(request.items) {
+            await Self.apply($0, of: request.group, on: shard(of: $0.groupID))
         }
-        for error in errors { out.write(error.rawValue) }
-        return out.finishContiguous()
     }
 
     private func shard(of groupID: UInt64) -> ShareShard {
         shards[Placement.loop(of: groupID, of: shards.count)]
     }
 
-    private func readStates(_ request: Request) async -> ByteSlice {
-        let results = await metadata.loop.mapInTasks(request.groupIDs) {
+    func read(_ request: Request<UInt64>) async -> [(ErrorCode, SavedDelivery?)] {
+        let results = await metadata.loop.mapInTasks(request.items) {
             await Self.progress(of: request.group, in: $0, on: shard(of: $0))
         }
-        var out = ByteWriter(capacity: 256)
         var budget = Self.maxProgressBytes
-        for (error, progress) in results {
-            out.write(error.rawValue)
-            out.write(flag: progress != nil)
-            guard let progress else { continue }
+        return results.map { error, progress in
+            guard let progress else { return (error, nil) }
             let bytes = progress.encoded()
             let fits = bytes.count <= budget
             if fits { budget -= bytes.count }
-            SavedDelivery(start: progress.start, progress: fits ? bytes : nil).write(to: &out)
+            return (error, SavedDelivery(start: progress.start, progress: fits ? bytes : nil))
         }
-        return out.finishContiguous()
     }
 
     private static func progress(
@@ -111,17 +123,16 @@ struct ShareStateServer: NodeCallHandler {
         return await led.summary(of: group)
     }
 
-    private static func change(
-        _ request: Request,
-        at place: Int,
+    private static func apply(
+        _ change: Change,
+        of group: String,
         on shard: isolated ShareShard
     ) async -> ErrorCode {
-        guard let led = try? shard.partition(ofGroup: request.groupIDs[place], includingKept: true)
+        guard let led = try? shard.partition(ofGroup: change.groupID, includingKept: true)
         else {
             return .notLeaderOrFollower
         }
-        let (partition, group) = (led.partition, request.group)
-        let (stateEpoch, action) = request.changes[place]
+        let (partition, stateEpoch, action) = (led.partition, change.stateEpoch, change.action)
         if stateEpoch > partition.log.shares.stateEpoch(of: group) ?? .min {
             do throws(ShareError) {
                 if action != .delete { try led.checkCapacity(for: group) }

@@ -7,8 +7,7 @@ import RaftRuntime
 
 /// Lists a share group's first waiting jobs in a partition that this node leads.
 package struct WaitingJobsCall: NodeCallHandler {
-    /// Layout: group as u32 length and bytes, the partition's Raft group u64, limit u16.
-    package struct Request: Sendable, Equatable {
+    package struct Request: Sendable, Equatable, BinaryCodable {
         let group: String
         let groupID: UInt64
         let limit: Int
@@ -19,28 +18,15 @@ package struct WaitingJobsCall: NodeCallHandler {
             self.limit = min(limit, maxJobs)
         }
 
-        package func encoded() -> ByteSlice {
-            var out = ByteWriter(capacity: 64)
-            out.write(group: group)
-            out.write(groupID)
-            out.write(UInt16(limit))
-            return out.finishContiguous()
-        }
-
-        package init(decoding slice: ByteSlice) throws(MalformedBytes) {
-            var reader = ByteReader(slice)
-            self.init(
-                group: try reader.readGroup(),
-                groupID: try reader.read(),
-                limit: Int(try reader.read(UInt16.self))
-            )
-            guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
-        }
+        package static let layout = Layout(
+            Self.init(group:groupID:limit:),
+            fields: Field(\.group, as: .longText),
+            Field(\.groupID),
+            Field(\.limit, as: .uint16)
+        )
     }
 
-    /// Layout: error i16, then to the end per job its offset i64, due time i64, deliveries i16 and
-    /// reason u8.
-    package struct Response: Sendable, Equatable {
+    package struct Response: Sendable, Equatable, BinaryCodable {
         package let error: ErrorCode
         package private(set) var jobs: [WaitingJob] = []
 
@@ -49,48 +35,24 @@ package struct WaitingJobsCall: NodeCallHandler {
             self.jobs = jobs
         }
 
-        package func encoded() -> ByteSlice {
-            var out = ByteWriter(capacity: 2 + 19 * jobs.count)
-            out.write(error.rawValue)
-            for job in jobs {
-                out.write(job.offset)
-                out.write(job.due ?? -1)
-                out.write(job.deliveries)
-                out.write(job.reason.rawValue)
-            }
-            return out.finishContiguous()
-        }
-
-        package init(decoding slice: ByteSlice) throws(MalformedBytes) {
-            var reader = ByteReader(slice)
-            error = try ErrorCode(from: &reader)
-            while reader.remaining > 0 {
-                guard jobs.count < maxJobs else { throw .trailingBytes(reader.remaining) }
-                let (offset, due) = (try reader.readInt64(), try reader.readInt64())
-                let (deliveries, kind) = (try reader.read(Int16.self), try reader.read(UInt8.self))
-                guard let reason = WaitingJob.Reason(rawValue: kind) else {
-                    throw .unsupportedVersion(Int16(kind))
-                }
-                jobs.append(
-                    WaitingJob(
-                        offset: offset,
-                        due: due < 0 ? nil : due,
-                        deliveries: deliveries,
-                        reason: reason
-                    )
-                )
-            }
-        }
+        package static let layout = Layout(
+            Self.init(_:jobs:),
+            fields: Field(\.error, as: .anyErrorCode),
+            Field(\.jobs, as: .repeated(WaitingJob.layout, limit: maxJobs))
+        )
     }
 
-    package static let operations: [NodeOperation] = [.waitingJobs]
+    package static let call = NodeCall(
+        .waitingJobs,
+        request: Request.layout,
+        response: Response.layout
+    )
     package static let maxJobs = 500
 
     let shards: [ShareShard]
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? Request(decoding: call.payload) else { return nil }
-        return await respond(to: request).encoded()
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await respond(to: request) }]
     }
 
     package func respond(to request: Request) async -> Response {
@@ -107,4 +69,16 @@ package struct WaitingJobsCall: NodeCallHandler {
             jobs: await led[request.group]?.waitingJobs(limit: request.limit) ?? []
         )
     }
+}
+
+extension WaitingJob.Reason: BinaryCodable {}
+
+extension WaitingJob: BinaryCodable {
+    package static let layout = Layout(
+        Self.init(offset:due:deliveries:reason:),
+        fields: Field(\.offset),
+        Field(\.due, as: Int64.layout.orNegative),
+        Field(\.deliveries),
+        Field(\.reason)
+    )
 }

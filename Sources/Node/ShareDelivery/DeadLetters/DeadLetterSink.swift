@@ -8,9 +8,6 @@ import Platform
 import RaftRuntime
 
 /// Appends dead letters to their topic, through its leader on this node or another.
-///
-///     call      Raft group u64, the batch
-///     response  error i16
 final class DeadLetterSink: NodeCallHandler {
     struct Target: Sendable {
         let topic: String
@@ -40,7 +37,17 @@ final class DeadLetterSink: NodeCallHandler {
         }
     }
 
-    static let operations: [NodeOperation] = [.appendDeadLetters]
+    /// The request is a Raft group and a batch.
+    private static let call = NodeCall(
+        .appendDeadLetters,
+        request: .pair(UInt64.layout, batch),
+        response: .anyErrorCode.ignoringTrailingBytes
+    )
+    private static let batch = Layout<ByteSlice>.rest.map(
+        { try? RecordBatch.validated($0.copied()) },
+        encoding: \.bytes,
+        else: { .invalidLength(Int64($0.count)) }
+    )
     private static let timeoutMilliseconds: Int32 = 5_000
     private static let acceptanceKey = TopicConfigurationKey.acceptsDeadLetters
 
@@ -128,17 +135,14 @@ final class DeadLetterSink: NodeCallHandler {
         if leader == leaders.nodeID {
             error = await append(batch, toGroup: groupID)
         } else if let leader {
-            var out = ByteWriter(capacity: 8)
-            out.write(groupID)
-            out.write(batch.bytes)
-            let response = try? await environment.calls()?.call(
-                leader,
-                .appendDeadLetters,
-                out.finish(),
-                within: .milliseconds(Int64(Self.timeoutMilliseconds) + 500)
+            let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
+            let response = try? await environment.calls()?.send(
+                Self.call,
+                (groupID, batch),
+                to: leader,
+                within: timeout
             )
-            var reader = ByteReader(response ?? ByteSlice())
-            error = (try? ErrorCode(from: &reader)) ?? .requestTimedOut
+            error = response ?? .requestTimedOut
         }
         guard error == .none else {
             let hint = target.remedy(for: error).map { "; " + $0 } ?? ""
@@ -146,15 +150,8 @@ final class DeadLetterSink: NodeCallHandler {
         }
     }
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        var reader = ByteReader(call.payload)
-        guard let groupID = try? reader.read(UInt64.self),
-            let batch = try? RecordBatch.validated(call.payload.dropFirst(reader.position).copied())
-        else { return nil }
-        let error = await append(batch, toGroup: groupID)
-        var out = ByteWriter(capacity: 2)
-        out.write(error.rawValue)
-        return out.finishContiguous()
+    var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await self.append(request.1, toGroup: request.0) }]
     }
 
     private func append(_ batch: RecordBatch, toGroup groupID: UInt64) async -> ErrorCode {

@@ -7,36 +7,35 @@ import Platform
 /// A follower asks its leader to end the hold on jobs for which its disk lacks the space.
 ///
 /// It is repeated at each check for as long as the shortage lasts, so a lost one does no harm.
-///
-///     call      Raft group u64, the offset below which the jobs are to go i64
-///     response  nothing
 struct SpaceShortageCall: NodeCallHandler {
-    struct Request: Sendable, Equatable {
+    struct Request: Sendable, Equatable, BinaryCodable {
         let groupID: UInt64
+        /// The jobs below this offset are to go.
         let before: Int64
 
-        func encoded() -> ByteSlice {
-            var out = ByteWriter(capacity: 16)
-            out.write(groupID)
-            out.write(before)
-            return out.finishContiguous()
-        }
+        static let layout = Layout(
+            Self.init,
+            fields: Field(\.groupID),
+            Field(\.before, as: .standard.within(0..<ShareProgress.offsetLimit))
+        )
     }
 
-    static let operations = [NodeOperation.spaceShortage]
+    private static let call = NodeCall(.spaceShortage, request: Request.layout, response: .nothing)
     /// How long the leader acts on one call.
     static let lifetime = Int64.seconds(5)
 
     /// By event loop.
     let shards: [QueueRetention]
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? Request(decoding: call.payload) else { return nil }
+    var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in accept(request) }]
+    }
+
+    private func accept(_ request: Request) {
         let retention = shards[Placement.loop(of: request.groupID, of: shards.count)]
         retention.loop.execute {
             retention.followerIsShort(of: request.groupID, before: request.before)
         }
-        return ByteSlice()
     }
 
     /// Does nothing on the leader.
@@ -45,18 +44,9 @@ struct SpaceShortageCall: NodeCallHandler {
         guard let leader = held.partition.knownLeader?.id, let calls = environment.calls(),
             environment.published.read({ $0.featureLevel >= .level4 })
         else { return }
-        let request = Request(groupID: held.partition.groupID, before: held.shortBefore).encoded()
+        let request = Request(groupID: held.partition.groupID, before: held.shortBefore)
         Task(executorPreference: context.loop) {
-            _ = try? await calls.call(leader, .spaceShortage, request, within: .seconds(1))
+            try? await calls.send(call, request, to: leader, within: .seconds(1))
         }
-    }
-}
-
-extension SpaceShortageCall.Request {
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
-        var reader = ByteReader(bytes)
-        groupID = try reader.read()
-        before = try reader.readShareOffset()
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 }

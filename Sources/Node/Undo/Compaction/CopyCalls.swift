@@ -9,7 +9,11 @@ import Synchronization
 
 /// Takes a ``CopyCall`` to the leader of its partition, on this node or another.
 final class CopyCalls: NodeCallHandler {
-    static let operations: [NodeOperation] = [.compactionCopies]
+    private static let call = NodeCall(
+        .compactionCopies,
+        request: CopyCall.layout,
+        response: CopyReport.layout
+    )
     private static let timeout = Int64.seconds(10)
 
     /// The shards keep them alive.
@@ -39,14 +43,16 @@ final class CopyCalls: NodeCallHandler {
         else { return nil }
         let call = CopyCall(step: step, group: partition.groupID, offset: offset)
         guard leader != environment.leaders.nodeID else { return await perform(call) }
-        let response = try? await environment.calls()?
-            .call(leader, .compactionCopies, call.encoded(), within: Self.timeout)
-        return response.flatMap { try? CopyReport(decoding: $0) }
+        return try? await environment.calls()?.send(
+            Self.call,
+            call,
+            to: leader,
+            within: Self.timeout
+        )
     }
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? CopyCall(decoding: call.payload) else { return nil }
-        return await perform(request)?.encoded()
+    var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await self.perform(request) }]
     }
 
     private func perform(_ call: CopyCall) async -> CopyReport? {

@@ -13,7 +13,8 @@ import Platform
 /// The metadata's leader has each node's ``DiskEraser`` do its part, and then runs the
 /// ``BucketEraser``. An act is erased once every node finds its disk clean after that.
 package struct Eraser: NodeCallHandler {
-    package static let operations: [NodeOperation] = [.erase]
+    /// Each case of the request has its own type of response.
+    private static let call = NodeCall(.erase, request: EraseRequest.layout, response: .rest)
     private static let callTimeout = Int64.seconds(2)
 
     private let cluster: ClusterState
@@ -118,10 +119,9 @@ package struct Eraser: NodeCallHandler {
 
     private func evacuateEverywhere(_ objects: [ObjectName]) async -> Set<ObjectName>? {
         var used: Set<ObjectName> = []
+        let layout = [ObjectName].layout.ignoringTrailingBytes
         for (_, response) in await askAll(.evacuate(objects)) {
-            guard let names = response.flatMap({ try? [ObjectName](decoding: $0) }) else {
-                return nil
-            }
+            guard let response, let names = try? layout.decode(response) else { return nil }
             used.formUnion(names)
         }
         return used
@@ -129,9 +129,8 @@ package struct Eraser: NodeCallHandler {
 
     // MARK: Calls between nodes
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? EraseRequest(decoding: call.payload) else { return nil }
-        return await respond(to: request)
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await respond(to: request) }]
     }
 
     private func respond(to request: EraseRequest) async -> ByteSlice? {
@@ -166,6 +165,6 @@ package struct Eraser: NodeCallHandler {
     {
         guard node != cluster.nodeID else { return await respond(to: request) }
         guard cluster.hears(node) else { return nil }
-        return try? await cluster.network?.call(node, .erase, request.encoded(), within: timeout)
+        return try? await cluster.network?.send(Self.call, request, to: node, within: timeout)
     }
 }

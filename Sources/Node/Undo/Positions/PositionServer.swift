@@ -14,7 +14,11 @@ import ShareDelivery
 struct PositionServer: NodeCallHandler {
     private typealias Leader = CoordinatorLeader<GroupDriver>
 
-    static let operations: [NodeOperation] = [.savedPositions]
+    static let call = NodeCall(
+        .savedPositions,
+        request: PositionRequest.layout,
+        response: [PositionResponse].layout.ignoringTrailingBytes
+    )
     /// For this node's image to show what the caller's does.
     private static let imageTimeout = Int64.seconds(2)
     /// Of the acts in one response, which has the latest of each coordinator.
@@ -24,11 +28,8 @@ struct PositionServer: NodeCallHandler {
     let groups: GroupService
     let shares: ShareStateClient
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let request = try? PositionRequest(decoding: call.payload) else { return nil }
-        var out = ByteWriter(capacity: 256)
-        out.write(list: await respond(to: request)) { $1.write(to: &$0) }
-        return out.finishContiguous()
+    var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await respond(to: request) }]
     }
 
     func respond(to request: PositionRequest) async -> [PositionResponse] {

@@ -169,12 +169,12 @@ package struct SavedPositions: Sendable {
         within timeout: Int64
     ) async -> [PositionResponse] {
         guard node != cluster.nodeID else { return await server.respond(to: request) }
-        let bytes = try? await cluster.network?
-            .call(node, .savedPositions, request.encoded(), within: timeout)
-        var reader = ByteReader(bytes ?? ByteSlice())
-        let responses = try? reader.readList(elementBytes: 24) { (reader) throws(MalformedBytes) in
-            try PositionResponse(from: &reader)
-        }
+        let responses = try? await cluster.network?.send(
+            PositionServer.call,
+            request,
+            to: node,
+            within: timeout
+        )
         return responses ?? []
     }
 }

@@ -4,13 +4,10 @@ import KafkaProtocol
 import KafkaWire
 import LogStorage
 import Mirroring
+import NodeCore
 
 /// What a partition's leader has of its records.
-///
-///     first offset, end offset, bytes, hidden bytes (i64 each), has dropped early u8,
-///     has open transactions u8, is tiered u8, link uuid,
-///     hidden: u16 count, each act, first offset, end offset (i64 each)
-package struct KeptPartition: Sendable, Equatable {
+package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     /// The records that one act has hidden, whether the log still has them or not.
     package struct Hidden: Sendable, Equatable {
         package var act: Int64
@@ -30,6 +27,25 @@ package struct KeptPartition: Sendable, Equatable {
     package var isTiered = false
     /// The link that has last written it, or zero.
     package var linkID = KafkaUUID.zero
+
+    package static let layout = Layout(
+        { Self(offsets: $0, bytes: $1) },
+        fields: Field(\.offsets, as: amount.range),
+        Field(\.bytes, as: amount)
+    )
+    .then(\.hiddenBytes, as: amount)
+    .then(\.hasDroppedEarly)
+    .then(\.hasOpenTransactions)
+    .then(\.isTiered)
+    .then(\.linkID)
+    .then(\.hidden, as: .list(hidden, count: .uint16))
+
+    private static let amount = Int64.layout.within(0..<1 << 62)
+    private static let hidden = Layout(
+        Hidden.init,
+        fields: Field(\.act),
+        Field(\.offsets, as: amount.range)
+    )
 }
 
 extension KeptPartition {
@@ -55,47 +71,5 @@ extension KeptPartition {
         hasOpenTransactions = !log.producers.transactions.open.isEmpty
         isTiered = log.remote.isTiered
         linkID = log.mirror?.linkID ?? .zero
-    }
-
-    func write(to out: inout ByteWriter) {
-        for number in [offsets.lowerBound, offsets.upperBound, bytes, hiddenBytes] {
-            out.write(number)
-        }
-        out.write(flag: hasDroppedEarly)
-        out.write(flag: hasOpenTransactions)
-        out.write(flag: isTiered)
-        out.write(linkID)
-        out.write(UInt16(hidden.count))
-        for entry in hidden {
-            for number in [entry.act, entry.offsets.lowerBound, entry.offsets.upperBound] {
-                out.write(number)
-            }
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
-        self.init(offsets: try reader.readOffsets(), bytes: try reader.readAmount())
-        hiddenBytes = try reader.readAmount()
-        hasDroppedEarly = try reader.readFlag()
-        hasOpenTransactions = try reader.readFlag()
-        isTiered = try reader.readFlag()
-        linkID = try reader.readUUID()
-        for _ in 0..<(try reader.readUInt16()) {
-            hidden.append(Hidden(act: try reader.read(), offsets: try reader.readOffsets()))
-        }
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readAmount() throws(MalformedBytes) -> Int64 {
-        let amount = try readInt64()
-        guard (0..<1 << 62).contains(amount) else { throw .invalidLength(amount) }
-        return amount
-    }
-
-    fileprivate mutating func readOffsets() throws(MalformedBytes) -> Range<Int64> {
-        let (first, end) = (try readAmount(), try readAmount())
-        guard first <= end else { throw .invalidLength(end) }
-        return first..<end
     }
 }

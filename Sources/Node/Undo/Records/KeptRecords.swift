@@ -11,11 +11,28 @@ import Raft
 import RaftRuntime
 
 /// Describes and reveals the records that partitions keep for acts, at the partitions' leaders.
-///
-///     call      u16 count of acts to reveal, each i64; then Raft groups, each u64
-///     response  per group a byte 0, or 1 and a ``KeptPartition`` as of after the reveal
 package struct KeptRecords: NodeCallHandler {
-    package static let operations = [NodeOperation.keptRecords]
+    private struct Request: Sendable, BinaryCodable {
+        /// The acts to reveal.
+        let acts: [Int64]
+        /// The Raft groups to describe, as of after the reveal.
+        let groups: [UInt64]
+
+        static let layout = Layout(
+            Self.init,
+            fields: Field(
+                \.acts,
+                as: .list(.standard, count: .uint16.atMost(HiddenRecords.maxActs))
+            ),
+            Field(\.groups, as: .repeated(.standard, limit: maxPartitionsPerCall))
+        )
+    }
+
+    private static let call = NodeCall(
+        .keptRecords,
+        request: Request.layout,
+        response: .results(KeptPartition?.layout)
+    )
     /// Keeps a response below the limit of payloads, whatever the partitions hide.
     private static let maxPartitionsPerCall = 256
     private static let timeout = Int64.seconds(5)
@@ -101,61 +118,38 @@ package struct KeptRecords: NodeCallHandler {
     ) async -> [UInt64: KeptPartition] {
         var found: [UInt64: KeptPartition] = [:]
         for first in stride(from: 0, to: all.count, by: Self.maxPartitionsPerCall) {
-            let groups = all[first...].prefix(Self.maxPartitionsPerCall)
-            var out = ByteWriter(capacity: 2 + 8 * (acts.count + groups.count))
-            out.write(UInt16(acts.count))
-            for act in acts { out.write(act) }
-            for group in groups { out.write(group) }
-            guard let response = await send(out.finishContiguous(), to: node) else { break }
-            var reader = ByteReader(response)
-            do {
-                for group in groups where try reader.readFlag() {
-                    found[group] = try KeptPartition(from: &reader)
-                }
-            } catch { break }
+            let groups = Array(all[first...].prefix(Self.maxPartitionsPerCall))
+            let partitions = await send(Request(acts: acts, groups: groups), to: node) ?? []
+            for case let (group, partition?) in zip(groups, partitions) { found[group] = partition }
+            guard partitions.count >= groups.count else { break }
         }
         return found
     }
 
-    private func send(_ payload: ByteSlice, to node: Int32) async -> ByteSlice? {
-        guard node != cluster.nodeID else {
-            return await serve(NodeCall(operation: .keptRecords, payload: payload, sender: node))
-        }
-        return try? await cluster.network?.call(node, .keptRecords, payload, within: Self.timeout)
+    private func send(_ request: Request, to node: Int32) async -> [KeptPartition?]? {
+        guard node != cluster.nodeID else { return await respond(to: request) }
+        return try? await cluster.network?.send(Self.call, request, to: node, within: Self.timeout)
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard let (acts, groups) = try? Self.decode(call.payload) else { return nil }
+    package var routes: [any NodeCallRoute] {
+        [Self.call.route { request, _ in await respond(to: request) }]
+    }
+
+    private func respond(to request: Request) async -> [KeptPartition?] {
         // All at once, so that the reveals share their syncs.
-        let responses = groups.map { group in
+        let tasks = request.groups.map { group in
             let shard = cluster.shards[Placement.loop(of: group, of: cluster.shards.count)]
             return Task(executorPreference: shard.loop) {
-                await Self.respond(for: group, revealing: acts, on: shard)
+                await Self.describe(group, revealing: request.acts, on: shard)
             }
         }
-        var out = ByteWriter(capacity: 64 * groups.count)
-        for response in responses {
-            let partition = await response.value
-            out.write(flag: partition != nil)
-            partition?.write(to: &out)
-        }
-        return out.finishContiguous()
+        var partitions: [KeptPartition?] = []
+        for task in tasks { partitions.append(await task.value) }
+        return partitions
     }
 
-    private static func decode(
-        _ payload: ByteSlice
-    ) throws(MalformedBytes) -> (acts: [Int64], groups: [UInt64]) {
-        var reader = ByteReader(payload)
-        var (acts, groups) = ([Int64](), [UInt64]())
-        for _ in 0..<(try reader.readUInt16()) { acts.append(try reader.read()) }
-        guard acts.count <= HiddenRecords.maxActs, reader.remaining <= 8 * maxPartitionsPerCall
-        else { throw .invalidLength(Int64(payload.count)) }
-        while reader.remaining > 0 { groups.append(try reader.read()) }
-        return (acts, groups)
-    }
-
-    private static func respond(
-        for group: UInt64,
+    private static func describe(
+        _ group: UInt64,
         revealing acts: [Int64],
         on shard: isolated PartitionShard
     ) async -> KeptPartition? {

@@ -193,16 +193,16 @@ import WriteAheadLog
     private static func checkCoding<Request: PartitionsRequest & Equatable>(
         _ request: Request
     ) throws {
-        let bytes = PartitionsCall.encode([request])
-        let two = PartitionsCall.encode([request, request])
-        #expect(try PartitionsCall.decode(Request.self, from: two) == [request, request])
+        let bytes = Request.call.request.encode([request])
+        let two = Request.call.request.encode([request, request])
+        #expect(try Request.call.request.decode(two) == [request, request])
         for index in 1..<bytes.count {
-            #expect((try? PartitionsCall.decode(Request.self, from: bytes.prefix(index))) == nil)
+            #expect((try? Request.call.request.decode(bytes.prefix(index))) == nil)
             var changed = bytes.array
             changed[index] ^= 0xFF
-            guard let read = try? PartitionsCall.decode(Request.self, from: ByteSlice(changed))
+            guard let read = try? Request.call.request.decode(ByteSlice(changed))
             else { continue }
-            #expect(PartitionsCall.encode(read).array == changed)
+            #expect(Request.call.request.encode(read).array == changed)
         }
     }
 }

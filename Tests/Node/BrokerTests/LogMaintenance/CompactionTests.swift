@@ -240,12 +240,11 @@ import Testing
 
     @Test func `a malformed request for cleaned offsets gets no response`() async {
         func serve(_ payload: ByteSlice) async -> ByteSlice? {
-            let call = NodeCall(operation: .cleanedOffsets, payload: payload, sender: 2)
-            return await CleanedOffsets(maintenance: []).serve(call)
+            await CleanedOffsets(maintenance: []).routes[0].serve(payload, from: 2)
         }
-        let request = CleanedOffsets.request([4, 9] as [UInt64])
+        let request = CleanedOffsets.call.request.encode([4, 9])
         let response = await serve(request)
-        let offsets = response.flatMap { CleanedOffsets.offsets(in: $0, count: 2) }
+        let offsets = response.flatMap { try? CleanedOffsets.call.response.decode($0) }
         #expect(offsets == [Offset(-1), Offset(-1)])
         for bad in [request.prefix(17), ByteSlice(request.array + [0]), ByteSlice([255, 255])] {
             #expect(await serve(bad) == nil)

@@ -108,9 +108,7 @@ import Testing
         let requests: [[UInt8]] = [[], [0, 1, 7], [0, 0, 7], [0, 0]]
         let served = try requests.map { request in
             try cluster.nodes.perform { _ in
-                await handler.serve(
-                    NodeCall(operation: .repack, payload: ByteSlice(request), sender: 2)
-                ) != nil
+                await handler.routes[0].serve(ByteSlice(request), from: 2) != nil
             }
         }
         #expect(served == [false, false, false, true])

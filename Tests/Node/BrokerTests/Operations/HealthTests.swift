@@ -174,8 +174,7 @@ import Testing
         let cluster = try makeCluster(seed: 75, replicas: [1])
         let admin = try #require(cluster.machine(1).node).admin
         func status(_ payload: ByteSlice) throws -> ByteSlice? {
-            let call = NodeCall(operation: .nodeStatus, payload: payload, sender: 2)
-            return try cluster.perform { _ in await admin.healthCheck.serve(call) }
+            try cluster.perform { _ in await admin.healthCheck.routes[0].serve(payload, from: 2) }
         }
         #expect(try status(ByteSlice()) == ByteSlice([1, 0]))
         #expect(try NodeStatus(decoding: ByteSlice([1, 4])).replicas == nil)

@@ -94,11 +94,11 @@ import Testing
     @Test func `a history arrives as it was sent, and a truncated one is refused`() throws {
         let figures = GroupFigures(isCoordinator: true, records: nil, lag: 4, ledPartitions: 2)
         let sent = NodeHistory<GroupFigures>(isLimited: true, samples: [(interval(1), figures)])
-        let received = try NodeHistory<GroupFigures>(payload: sent.payload)
+        let received = try NodeHistory<GroupFigures>(decoding: sent.encoded())
         #expect(received.isLimited)
         #expect(received.samples.map { $0.figures } == [figures])
         #expect(received.samples.map { $0.interval } == [interval(1)])
-        let truncated = ByteSlice(Array(sent.payload.array.dropLast()))
-        #expect((try? NodeHistory<GroupFigures>(payload: truncated)) == nil)
+        let truncated = ByteSlice(Array(sent.encoded().array.dropLast()))
+        #expect((try? NodeHistory<GroupFigures>(decoding: truncated)) == nil)
     }
 }

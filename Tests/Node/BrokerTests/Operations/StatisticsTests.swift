@@ -1,3 +1,4 @@
+import Bytes
 import Coordinators
 import KafkaMessages
 import KafkaProtocol

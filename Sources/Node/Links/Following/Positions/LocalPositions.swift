@@ -77,9 +77,12 @@ struct LocalCoordinators: Sendable {
 
     private func ask(_ node: Int32, _ query: PositionQuery) async -> ShardPositions? {
         guard node != cluster.nodeID else { return await server.read(query) }
-        let bytes = try? await cluster.network?
-            .call(node, .readMirroredPositions, query.encoded(), within: .seconds(2))
-        return bytes.flatMap { try? ShardPositions(decoding: $0) }
+        return try? await cluster.network?.send(
+            MirroredPositionServer.readCall,
+            query,
+            to: node,
+            within: .seconds(2)
+        )
     }
 
     /// The groups whose updates were not committed in full, and why.
@@ -128,13 +131,14 @@ struct LocalCoordinators: Sendable {
     private func send(_ request: PositionImport, to node: Int32) async -> [ErrorCode] {
         guard node != cluster.nodeID else { return await server.perform(request) }
         guard node >= 0,
-            let response = try? await cluster.network?
-                .call(node, .changeMirroredPositions, request.encoded(), within: .seconds(10))
+            let codes = try? await cluster.network?.send(
+                MirroredPositionServer.changeCall,
+                request,
+                to: node,
+                within: .seconds(10)
+            )
         else { return request.updates.map { _ in .coordinatorNotAvailable } }
-        var reader = ByteReader(response)
-        return request.updates.map { _ in
-            (try? reader.read(Int16.self)).flatMap(ErrorCode.init) ?? .unknownServerError
-        }
+        return request.updates.indices.map { $0 < codes.count ? codes[$0] : .unknownServerError }
     }
 
     private func moveForward(_ updates: [GroupUpdate]) async -> [String: ErrorCode] {

@@ -12,9 +12,16 @@ import Platform
 /// An exact read and an import first bring the node's metadata up to date. So once the last step of
 /// a promotion has read a group, no import of a round is accepted for it any more.
 package struct MirroredPositionServer: NodeCallHandler {
-    package static let operations: [NodeOperation] = [
-        .readMirroredPositions, .changeMirroredPositions,
-    ]
+    static let readCall = NodeCall(
+        .readMirroredPositions,
+        request: PositionQuery.layout,
+        response: ShardPositions.layout
+    )
+    static let changeCall = NodeCall(
+        .changeMirroredPositions,
+        request: PositionImport.layout,
+        response: .results(.anyErrorCode)
+    )
     /// A response ends with the shard that passes this.
     private static let maxResponseBytes = 4 << 20
 
@@ -28,15 +35,11 @@ package struct MirroredPositionServer: NodeCallHandler {
         self.topics = topics
     }
 
-    package func serve(_ call: NodeCall) async -> ByteSlice? {
-        if call.operation == .readMirroredPositions {
-            guard let query = try? PositionQuery(decoding: call.payload) else { return nil }
-            return await read(query).encoded()
-        }
-        guard let request = try? PositionImport(decoding: call.payload) else { return nil }
-        var writer = ByteWriter(capacity: 64)
-        for code in await perform(request) { writer.write(code.rawValue) }
-        return writer.finishContiguous()
+    package var routes: [any NodeCallRoute] {
+        [
+            Self.readCall.route { query, _ in await read(query) },
+            Self.changeCall.route { request, _ in await perform(request) },
+        ]
     }
 
     func read(_ query: PositionQuery) async -> ShardPositions {

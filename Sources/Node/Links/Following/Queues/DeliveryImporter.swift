@@ -11,7 +11,16 @@ import ShareDelivery
 
 /// Reads and replaces the delivery state of this cluster's share groups, for a link.
 struct DeliveryImporter: NodeCallHandler {
-    static let operations: [NodeOperation] = [.shareGroupUses, .importDeliveries]
+    private static let usesCall = NodeCall(
+        .shareGroupUses,
+        request: [String].layout.ignoringTrailingBytes,
+        response: ShareGroupUses.layout
+    )
+    private static let importCall = NodeCall(
+        .importDeliveries,
+        request: DeliveryImport.layout,
+        response: ErrorCode.layout.ignoringTrailingBytes
+    )
     /// The coordinator commits the states of a call in one batch.
     private static let maxCallBytes = 256 << 10
 
@@ -27,16 +36,11 @@ struct DeliveryImporter: NodeCallHandler {
         cluster.image.topic(InternalTopic.consumerOffsets.rawValue) != nil
     }
 
-    func serve(_ call: NodeCall) async -> ByteSlice? {
-        guard call.operation == .importDeliveries else {
-            var reader = ByteReader(call.payload)
-            guard let ids = try? reader.readTexts() else { return nil }
-            return await usesHere(of: ids).encoded()
-        }
-        guard let asked = try? DeliveryImport(decoding: call.payload) else { return nil }
-        var writer = ByteWriter(capacity: 2)
-        writer.write(await commitHere(asked).rawValue)
-        return writer.finishContiguous()
+    var routes: [any NodeCallRoute] {
+        [
+            Self.usesCall.route { ids, _ in await usesHere(of: ids) },
+            Self.importCall.route { request, _ in await commitHere(request) },
+        ]
     }
 
     // MARK: Reading
@@ -52,11 +56,12 @@ struct DeliveryImporter: NodeCallHandler {
             node -> ShareGroupUses? in
             let own = ids.filter { groups.coordinator(of: $0) == node }
             guard node != cluster.nodeID else { return await usesHere(of: own) }
-            var writer = ByteWriter(capacity: 256)
-            writer.write(list: own) { $0.write(text: $1) }
-            let response = try? await cluster.network?
-                .call(node, .shareGroupUses, writer.finishContiguous(), within: .seconds(2))
-            return response.flatMap { try? ShareGroupUses(decoding: $0) }
+            return try? await cluster.network?.send(
+                Self.usesCall,
+                own,
+                to: node,
+                within: .seconds(2)
+            )
         }
         for case let node? in found {
             all.shareGroups.merge(node.shareGroups) { $1 }
@@ -119,10 +124,13 @@ struct DeliveryImporter: NodeCallHandler {
             return .coordinatorNotAvailable
         }
         guard node != cluster.nodeID else { return await commitHere(asked) }
-        let response = try? await cluster.network?
-            .call(node, .importDeliveries, asked.encoded(), within: .seconds(10))
-        var reader = ByteReader(response ?? ByteSlice())
-        return (try? reader.read(Int16.self)).flatMap(ErrorCode.init) ?? .coordinatorNotAvailable
+        let code = try? await cluster.network?.send(
+            Self.importCall,
+            asked,
+            to: node,
+            within: .seconds(10)
+        )
+        return code ?? .coordinatorNotAvailable
     }
 
     /// Reads the group's epoch before it sees that the topics are still mirrors.
