@@ -3,7 +3,7 @@ import Platform
 /// The error response of an AWS service, with its text made safe to log.
 struct ServiceError: CustomStringConvertible {
     private static let maxTextBytes = 400
-    /// A word that shares so many consecutive bytes with a secret is hidden.
+    /// A word that shares this many consecutive bytes with a secret is hidden.
     private static let sharedBytes = 8
 
     private static let transientCodes: Set<String> = [
@@ -51,7 +51,8 @@ struct ServiceError: CustomStringConvertible {
         return isTransient ? .unavailable : .refused
     }
 
-    /// `bucketRegion` is what the response says of the bucket, if it differs from the setting.
+    /// The remedy for the error; `bucketRegion` is the region in the response, if it differs from
+    /// the setting.
     func remedy(credentials source: CredentialSource, bucketRegion: String?) -> String? {
         if reason == .noSpace { return "free space in the store, or raise its quota" }
         if isTransient { return nil }
@@ -78,9 +79,9 @@ struct ServiceError: CustomStringConvertible {
         }
     }
 
-    /// Words of printable ASCII, without secrets.
+    /// The text as words of printable ASCII, without secrets.
     ///
-    /// Servers quote what they were sent, also in part or encoded.
+    /// Servers quote requests, sometimes in part or encoded.
     private static func printable(_ text: String, hiding secrets: [Secret]) -> String {
         let words = Array(text.utf8.prefix(maxTextBytes)).split { $0 <= 0x20 || $0 >= 0x7f }
         let secrets = secrets.map { Array($0.value.utf8) }

@@ -15,7 +15,8 @@ struct XMLElement: Sendable, Equatable {
 
     func all(_ name: String) -> [XMLElement] { children.filter { $0.name == name } }
 
-    /// The root; `nil` for what is not well-formed, exceeds the limits, or declares a document type.
+    /// Parses the root element; `nil` for a document that is not well-formed, exceeds the limits,
+    /// or declares a document type.
     static func parse(_ document: ByteSlice) -> XMLElement? {
         // AWS sends white space before a slow response, to keep the connection alive.
         let spaces = document.withUnsafeBytes { $0.prefix { $0 <= 0x20 }.count }

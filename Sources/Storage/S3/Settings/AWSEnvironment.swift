@@ -1,7 +1,7 @@
 import HTTP
 import Platform
 
-/// What the `AWS_*` variables and the selected profile say.
+/// The configuration from the `AWS_*` variables and the selected profile.
 struct AWSEnvironment {
     /// The domains of AWS's other partitions, by the prefix of their regions.
     private static let domains: [(prefix: String, plain: String, dualStack: String)] = [
@@ -14,7 +14,7 @@ struct AWSEnvironment {
     ]
 
     let profileLocation: ProfileLocation
-    /// `nil` if no file has it.
+    /// `nil` if no file has the profile.
     let profile: Profile?
     let region: String
     private let variables: [String: String]
@@ -49,7 +49,7 @@ struct AWSEnvironment {
         }
     }
 
-    /// An empty variable is not set.
+    /// The value of a variable; an empty variable counts as not set.
     subscript(name: String) -> String? { variables[name] }
 
     func url(_ name: String, allowsQuery: Bool = false) throws(S3SetupError) -> HTTPURL? {
@@ -91,7 +91,8 @@ struct AWSEnvironment {
         return HTTPURL(isSecure: true, host: "\(name).\(region).\(domain)")
     }
 
-    /// From the profile's values for a service, else the key's variable, else the profile.
+    /// Reads a flag from the profile's values for a service, else from the key's variable, else
+    /// from the profile.
     private func flag(_ key: String, of service: String? = nil) -> Bool {
         let own = service.flatMap { profile?["\($0).\(key)"] }
         let text = own ?? variables["AWS_" + key.uppercased()] ?? profile?[key]

@@ -1,18 +1,19 @@
 import HTTP
 
-/// Chooses the source of credentials: what a setting names, else the environment, else the profile.
+/// Chooses the source of credentials: the one that a setting names, else the environment, else the
+/// profile.
 ///
-/// The service of a container or an instance is chosen by its setting alone.
+/// The credential service of a container or an instance is used only if its setting selects it.
 struct CredentialChoice {
     private static let containerHost = "169.254.170.2"
     /// Where ECS and EKS serve credentials without TLS.
     private static let containerHosts = [containerHost, "169.254.170.23", "[fd00:ec2::23]"]
     private static let instanceHost = "169.254.169.254"
 
-    /// How errors name what needs the credentials, and its settings.
+    /// The names that errors use for the user of the credentials and for its settings.
     struct Wording {
         let subject: String
-        /// Of the settings `credentials.service` and `credentials.endpoint`.
+        /// The prefix of the settings `credentials.service` and `credentials.endpoint`.
         let prefix: String
         let alternatives: String
 

@@ -33,7 +33,7 @@ package struct S3Options: Sendable {
     }
 }
 
-/// Why an S3 store cannot be used as configured; never a secret.
+/// Why an S3 store cannot be used as configured; it never contains a secret.
 package struct S3SetupError: Error, Equatable, CustomStringConvertible {
     package let description: String
 
