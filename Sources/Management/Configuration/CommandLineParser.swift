@@ -3,11 +3,11 @@ import Platform
 import S3
 import ServerDefaults
 
-/// Turns arguments and environment into what the server is to do.
+/// Parses the arguments and the environment into an ``Invocation``.
 package struct CommandLineParser {
-    /// What the program was asked for.
+    /// The action that the command line asks for.
     package enum Invocation: Sendable {
-        /// Run a node of its own; the warnings are to be logged once logging is set up.
+        /// Run a standalone node; the warnings are to be logged once logging is set up.
         case standalone(ServerConfiguration, warnings: [String])
         /// Run a node of a cluster.
         case cluster(ClusterConfiguration, warnings: [String])
@@ -73,7 +73,7 @@ package struct CommandLineParser {
 
     // MARK: Arguments
 
-    /// Without the stray words that may be secrets.
+    /// The error's message, without unexpected arguments that may be secrets.
     private static func describe(_ failure: ArgumentError) -> String {
         switch failure {
         case .missingCommand:
@@ -87,7 +87,7 @@ package struct CommandLineParser {
         }
     }
 
-    /// A stray word or `KEY=VALUE`, without what may be a secret.
+    /// An unexpected argument or `KEY=VALUE` for a message, without the part that may be a secret.
     private static func shown(_ word: String, after previous: String = "") -> String {
         let name = word.prefix { $0 != "=" && $0 != " " && $0 != ":" }
         guard name != word, Redaction.suggestsSecret(name), !Redaction.suggestsSecret(previous)
@@ -125,7 +125,7 @@ package struct CommandLineParser {
         )
     }
 
-    // MARK: What follows
+    // MARK: The invocation
 
     private func result() throws(ConfigurationError) -> Invocation {
         var errors = errors
@@ -229,7 +229,7 @@ package struct CommandLineParser {
         return .cluster(resolved, warnings: warnings)
     }
 
-    /// Throws every problem: those of single values, of their combination, and of the files they name.
+    /// Throws all errors: of single values, of their combination, and of the files that they name.
     ///
     /// Returns the remark on the object store.
     private func verify(
@@ -243,7 +243,7 @@ package struct CommandLineParser {
         do { remark = try checkObjectStore(layers.configuration) } catch {
             further += error.errors
         }
-        // Only a refusal among `ofValues` hides anything, so nothing hidden lets a node start.
+        // Errors are hidden only when `ofValues` has one, so hiding never lets a node start.
         let errors = ofValues + further.filter { !layers.followsFromRefusal($0) }
         guard errors.isEmpty else { throw ConfigurationError(errors) }
         return remark
@@ -258,7 +258,7 @@ package struct CommandLineParser {
         return "\n# object store: \(Logger.escapingControls("\(settings)"))\n"
     }
 
-    /// Files that a start would read, before anything is started.
+    /// Checks the files that the node reads at startup.
     private func checkFiles(_ configuration: ServerConfiguration) throws(ConfigurationError) {
         var errors = configuration.secretFileErrors(machine.readFile)
         do {
@@ -285,7 +285,7 @@ package struct CommandLineParser {
                 errors.append("\(key): \(error.message)")
             }
         }
-        // A start reads these itself, and knows more about what is wrong with them.
+        // The node reads these files at startup itself, and reports more precise errors.
         if isCheck { errors += TLSChecks.fileErrors(of: configuration, on: machine) }
         guard errors.isEmpty else { throw ConfigurationError(errors) }
     }

@@ -1,10 +1,10 @@
 import Platform
 import ServerDefaults
 
-/// Lays file, environment and command line over the defaults, and gathers all that is wrong.
+/// Applies the file, the environment and the command line over the defaults, and collects errors.
 ///
-/// Layers are applied from the weakest to the strongest; every problem names where it is and what
-/// would be right, and none hides another.
+/// Layers are applied from the lowest precedence to the highest. Every error names its source and
+/// the expected value, and no error stops the other checks.
 struct ConfigurationLayers {
     private(set) var configuration = ServerConfiguration()
     private(set) var errors: [String] = []
@@ -18,11 +18,11 @@ struct ConfigurationLayers {
     private let home: HomeDirectory
     private let listeners: KafkaListeners
     private let providers: ConfigProviders
-    /// `nil` unless the `KAFKA_*` variables count.
+    /// `nil` unless the `KAFKA_*` variables are read.
     private let bitnami: BitnamiImage?
     private var kafkaOnly: KafkaOnlyKeys
     private var notes: [String] = []
-    /// Of the controller, which no client uses.
+    /// The controller's listeners, which no client uses.
     private var unopenedListeners: [String] = []
     /// Settings with a value that was refused.
     private var refusedKeys: Set<String> = []
@@ -97,7 +97,7 @@ struct ConfigurationLayers {
         if namesNodes, !hasOwnPort { unopenedListeners = Array(unopenedListeners.dropFirst()) }
     }
 
-    /// Derived values count only for what nothing else sets.
+    /// Applies derived values to the settings that no other source sets.
     private mutating func fill(from source: SettingSource) {
         apply(source) { [configuration, refusedKeys] in
             !configuration.isGiven($0) && !refusedKeys.contains($0)
@@ -137,14 +137,14 @@ struct ConfigurationLayers {
         configuration.origins[setting.key] = given.origin
     }
 
-    /// Whether a problem may be no more than the consequence of a value that was refused.
+    /// Whether an error may be only the consequence of a refused value.
     func followsFromRefusal(_ failure: String) -> Bool {
         let aboutListeners = ["listen.addr", "advertised.addr", "listener.security.protocol.map"]
         return refusedKeys.contains { failure.contains($0) }
             || (!refusedKeys.isDisjoint(with: aboutListeners) && failure.contains("listener"))
     }
 
-    /// Whether what says who the nodes are could be read.
+    /// Whether the settings that list the nodes were parsed without errors.
     var hasValidNodes: Bool {
         nodes.errors.isEmpty && refusedKeys.isDisjoint(with: ["node.id", "peers", "join"])
     }
@@ -160,7 +160,7 @@ struct ConfigurationLayers {
             written = written.listItems[0]
         }
         let expanded = home.expanding(written)
-        // Release 0.1.0 took such a path literally. Starting beside its data would look like a loss.
+        // Release 0.1.0 took the path literally; starting in another would look like data loss.
         let isDataDirectory = given.setting.key == "data.dir"
         if expanded != given.value, !given.value.isEmpty,
             machine.exists(isDataDirectory ? given.value + "/meta.properties" : given.value)
@@ -187,7 +187,7 @@ struct ConfigurationLayers {
     private mutating func listenerList(_ given: Assignment) throws(ConfigurationError) -> String {
         let (isBound, written) = (given.setting.key == "listen.addr", given.value.unquoted)
         guard written.contains("://") else {
-            // A bare address moves the listener of a weaker layer, and must not drop its protocol.
+            // A bare address moves the listener of an earlier layer, and must keep its protocol.
             let earlier = configuration.listenerOptions.addresses
             guard isBound, let name = earlier[0].name else { return written }
             guard earlier.count == 1 else {
@@ -212,17 +212,17 @@ struct ConfigurationLayers {
         return isBound ? list : list.split(separator: "://:").joined(separator: named)
     }
 
-    /// Whether anything says that this node is one of several.
+    /// Whether any setting makes this node part of a cluster.
     var namesNodes: Bool {
         configuration.cluster.peers != nil || configuration.cluster.seeds != nil
             || !nodes.entries.isEmpty || !refusedKeys.isDisjoint(with: ["peers", "join"])
     }
 
-    /// A server of its own takes nothing that only a cluster would honour.
+    /// Reports an error for each cluster setting that a standalone server was given.
     mutating func refuseClusterSettings() {
         let given = configuration.origins.filter { ServerSettings.clusterKeys.contains($0.key) }
         for (key, origin) in given.sorted(by: { $0.key < $1.key }) {
-            // Kafka's files for a single broker have these, and one replica is what there is.
+            // Kafka's files for a single broker set these to 1, which a standalone node satisfies.
             if key == "default.replication.factor" || key == "min.insync.replicas",
                 ServerSettings.named(key)?.text(configuration) == "1"
             {
@@ -255,7 +255,7 @@ struct ConfigurationLayers {
         configuration.origins["raft.tls.listener"] = configuration.origins["listen.addr"]
     }
 
-    /// Has the nodes admit each other by password where Kafka's keys ask for that.
+    /// Makes the nodes authenticate each other by password where Kafka's keys ask for that.
     mutating func adoptNodePassword() {
         let sources = NodePassword.Sources(
             configuration: configuration,
@@ -275,10 +275,10 @@ struct ConfigurationLayers {
         notes += found.warnings
     }
 
-    /// What no setting alone can tell.
+    /// Checks the combinations of settings.
     mutating func checkTogether() {
         configuration.listenerOptions.completeAdvertisedPorts()
-        // Kafka has no such timeout, so its files cannot have raised it with the delay.
+        // Kafka has no authentication timeout, so a file from Kafka may set a delay above it.
         let delay = configuration.sasl.failureDelayMilliseconds
         if !configuration.isGiven("sasl.authentication.timeout.ms"),
             delay >= configuration.sasl.timeoutMilliseconds
@@ -331,7 +331,7 @@ struct ConfigurationLayers {
             + (nodeCount == 1 ? kafkaOnly.ignoredVoters : [])
     }
 
-    /// Takes the configuration as the cluster's nodes complete it.
+    /// Adopts the configuration that ``ClusterResolution`` has completed.
     mutating func replace(_ completed: ServerConfiguration) { configuration = completed }
 
     private var kafkaWarnings: [String] {
@@ -359,7 +359,7 @@ struct ConfigurationLayers {
         return found
     }
 
-    /// What works, and will surprise.
+    /// Warnings about valid settings whose effect may be unexpected.
     var warnings: [String] {
         var found = kafkaOnly.warnings + notes + kafkaWarnings
         found += configuration.objectStoreWarnings + configuration.saslWarnings

@@ -2,9 +2,9 @@ import Platform
 import Security
 import ServerDefaults
 
-/// Where clients connect, and how many from one address.
+/// The client listeners, and the limits on connections per IP address.
 package struct ListenerOptions: Sendable {
-    /// At least one; none of the controller.
+    /// At least one; the controller's listeners are left out.
     var addresses = [ListenerAddress(address: SocketAddress(host: "127.0.0.1", port: 9092))]
     var advertised: [ListenerAddress]?
     var protocols: [ListenerProtocol]?
@@ -44,7 +44,7 @@ package struct ListenerOptions: Sendable {
         }
     }
 
-    /// What a node's entry in `[[nodes]]` says about its listeners.
+    /// The advertised listeners that follow from a node's entry in `[[nodes]]`.
     ///
     /// The entry has one address: that of PLAINTEXT, or else of the listener on the same port. The
     /// other listeners on all interfaces share its host.
@@ -84,13 +84,13 @@ extension ServerConfiguration {
         return settings
     }
 
-    /// Whether clients are told apart anywhere, so that no other port may let strangers past.
+    /// Whether any listener or ACL identifies clients; if so, no other port may bypass that.
     package var authenticationIsOn: Bool {
         authorization.isEnabled
             || listeners.contains { $0.securityProtocol.usesSASL || $0.asksForCertificates }
     }
 
-    /// Whether some listener serves a client that does not say who it is.
+    /// Whether some listener serves clients without authentication.
     package var admitsAnonymousClients: Bool { listeners.contains(where: \.admitsAnonymousClients) }
 
     /// The address of the first listener.

@@ -8,11 +8,11 @@ protocol ExposureCheck {
     var warnings: [String] { get }
 }
 
-/// Which of a node's ports other machines can reach, and what stands in their way there.
+/// Checks which of a node's ports other machines can reach, and what protects those ports.
 struct PortExposure: ExposureCheck {
     let configuration: ServerConfiguration
 
-    /// Ports that would let others past the authentication of clients, or change the cluster.
+    /// Errors for ports that let others bypass client authentication or change the cluster.
     var errors: [String] {
         var found: [String] = []
         if let raft = openRaftAddress, configuration.authenticationIsOn, !admitsAllAsSuperUser {
@@ -52,7 +52,7 @@ struct PortExposure: ExposureCheck {
             + configuration.registryLoginWarnings
     }
 
-    /// A Raft port that lets the machine's other users past the authentication of clients.
+    /// A warning if other users of this machine can bypass client authentication on the Raft port.
     var localBypass: [String] {
         guard configuration.authenticationIsOn, let raft = unguardedRaftAddress,
             raft.isLoopback
@@ -113,7 +113,7 @@ struct PortExposure: ExposureCheck {
 
     /// Whether the listeners already let other machines do everything, despite the ACLs.
     ///
-    /// Beside a secured listener an open one proves nothing: a firewall may guard only that one.
+    /// An open listener beside a secured one proves nothing: a firewall may protect the open one.
     private var admitsAllAsSuperUser: Bool {
         let listeners = configuration.listeners
         return configuration.authorization.superUsers.contains(Principal.anonymous)
@@ -143,7 +143,7 @@ struct PortExposure: ExposureCheck {
 }
 
 extension ListenerSettings {
-    /// Whether whoever reaches a port that is bound on `host` reaches this listener's host too.
+    /// Whether every machine that reaches a port bound on `host` also reaches this listener's host.
     func isReached(likeHost host: String) -> Bool {
         ServerConfiguration.isWildcard(address.host) || address.host == host
     }
@@ -168,7 +168,7 @@ extension ServerConfiguration {
         let takesPasswords = listeners.contains {
             $0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
                 && !Set($0.sasl.mechanisms).isDisjoint(
-                    // Where PLAIN has a list of its own, it does not take the stored users.
+                    // With its own list of users, PLAIN does not accept the stored users.
                     with: [.scramSHA256, .scramSHA512] + ($0.sasl.plainUsers == nil ? [.plain] : [])
                 )
                 && adminAddress.isNoMoreExposed(than: $0)

@@ -181,7 +181,7 @@ extension ServerConfiguration {
         }
     }
 
-    /// Whoever sets these believes that clients have to log in.
+    /// Warns about SASL settings that no listener uses; they suggest that clients must log in.
     private var unusedSaslWarnings: [String] {
         let unused = unusedKeys(of: SaslOptions.settings, uses: \.usesSASL)
         guard !unused.isEmpty else { return [] }

@@ -2,7 +2,7 @@ import Platform
 import Security
 import ServerDefaults
 
-/// Makes a ``ClusterConfiguration`` of settings and `[[nodes]]`, or says why none can be made.
+/// Builds a ``ClusterConfiguration`` from the settings and `[[nodes]]`, or collects the errors.
 struct ClusterResolution {
     private(set) var configuration: ServerConfiguration
     private(set) var errors: [String] = []
@@ -15,7 +15,7 @@ struct ClusterResolution {
         self.entries = entries
     }
 
-    /// `nil` when there are problems.
+    /// `nil` when there are errors.
     mutating func resolve() -> ClusterConfiguration? {
         if configuration.origins["node.id"] == nil {
             errors.append(
@@ -93,7 +93,7 @@ struct ClusterResolution {
         adopt(mine)
     }
 
-    /// What the file says of this node, where nothing else does.
+    /// Takes this node's values from its `[[nodes]]` entry, unless another source sets them.
     private mutating func adopt(_ entry: NodeEntries.Entry) {
         if !configuration.isGiven("listen.addr") {
             take(entry.kafkaAddress, "listen.addr") {
@@ -130,7 +130,7 @@ struct ClusterResolution {
         configuration.origins[key] = located.origin
     }
 
-    /// This node as its own settings have it; the others hear of it by these.
+    /// Updates this node's entry from its own settings, which are what it advertises to the others.
     private mutating func updateOwn() {
         guard let index = nodes.firstIndex(where: { $0.id == configuration.nodeID }) else { return }
         if let address = configuration.cluster.advertisedRaftAddress {
@@ -148,7 +148,7 @@ struct ClusterResolution {
         {
             errors.append("peers (\(origin("peers"))): nobody can connect to \(peer)")
         }
-        // A list that names this node too is the same on each of them.
+        // The list may name this node too, so that all nodes can use the same list.
         let listed = peers.first { $0.id == configuration.nodeID }
         if configuration.cluster.raftAddress == nil, listed == nil {
             errors.append("raft.addr is not set; the other nodes connect to it")
@@ -169,7 +169,7 @@ struct ClusterResolution {
         updateOwn()
     }
 
-    /// The machine's own name, when a node listens on all interfaces and nothing else was said.
+    /// Replaces a wildcard host with the machine's name.
     private func reachable(_ bound: SocketAddress) -> SocketAddress {
         guard ServerConfiguration.isWildcard(bound.host) else { return bound }
         let others = nodes.map(\.raftAddress) + (configuration.cluster.seeds ?? [])
@@ -333,7 +333,7 @@ struct ClusterResolution {
         }
     }
 
-    /// In Kafka, one of two replicas goes on alone; here a partition needs a majority.
+    /// In Kafka one of two replicas can continue alone; here a partition needs a majority.
     private mutating func warnOfFewReplicas() {
         let factor = configuration.cluster.defaultReplicationFactor ?? 3
         if factor == 2 {

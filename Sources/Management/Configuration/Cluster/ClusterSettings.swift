@@ -1,7 +1,6 @@
 import Platform
 
-/// What a node of a cluster can be told besides what any server can; the initial values are the
-/// defaults.
+/// The settings that only a node of a cluster accepts; the initial values are the defaults.
 package struct ClusterSettings: Sendable {
     package var name = "chronik"
     package var raftAddress: SocketAddress?
@@ -30,18 +29,18 @@ package struct ClusterSettings: Sendable {
     package init() {}
 }
 
-/// What carries Raft between nodes.
+/// The transport for Raft messages between nodes.
 package enum RaftTransportKind: String, Sendable, CaseIterable { case framed, grpc }
 
 /// When a metadata write is acknowledged.
 package enum MetadataAcks: String, Sendable, CaseIterable {
     /// Once a majority has synced it.
     case quorum
-    /// Once the leader has; what it can lose is what was not yet replicated.
+    /// Once the leader has synced it; writes that are not replicated yet can be lost.
     case leader
 }
 
-/// A node and where other nodes reach it: `2@node2:5001`.
+/// A node's id and Raft address: `2@node2:5001`.
 package struct ClusterPeer: Sendable, Equatable, CustomStringConvertible {
     package var id: Int
     package var address: SocketAddress

@@ -12,16 +12,16 @@ struct KafkaOnlyKey {
     let value: String
     let origin: ValueOrigin
 
-    /// The name with its place, to begin a message with.
+    /// The name with its origin, for the start of a message.
     var subject: String { if case .file = origin { "\(origin): \(name)" } else { name } }
 }
 
-/// Decides what becomes of Kafka's keys that are no settings here: each is named once.
+/// Classifies Kafka's keys that are not settings here, and reports each once.
 ///
 /// A key that would protect the broker in Kafka is an error, since starting without it would
 /// leave the broker open. Other security keys are errors on a node with a secured listener, and
-/// else get a warning of their own. That is all that the harmless ones of ``KafkaSecurityKeys`` get.
-/// The rest share one warning.
+/// otherwise get a warning each. A key that ``KafkaSecurityKeys`` finds harmless is never an error.
+/// All remaining keys share one warning.
 struct KafkaOnlyKeys {
     private enum Kind { case protection, security, harmless, decided, voters, other }
 
@@ -94,10 +94,10 @@ struct KafkaOnlyKeys {
         }
     }
 
-    /// When the keys' source counts.
+    /// The warnings when the keys' source is read.
     var warnings: [String] { warnings(security: of(.security) + of(.harmless)) }
 
-    /// When their source is ignored as a whole, and so asks for nothing.
+    /// The warnings when the keys' source is ignored as a whole; no key is an error then.
     var ignoredWarnings: [String] {
         warnings(security: [.protection, .decided, .security, .harmless].flatMap(of))
     }

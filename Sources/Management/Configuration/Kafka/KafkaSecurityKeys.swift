@@ -2,7 +2,7 @@ import Platform
 import Security
 import ServerDefaults
 
-/// Gives effect to Kafka's keys of security that are no settings here.
+/// Applies Kafka's security keys that are not settings here.
 struct KafkaSecurityKeys {
     private static let authorizers = [
         "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -27,7 +27,7 @@ struct KafkaSecurityKeys {
         "confluent.license.", "confluent.security.event.logger.exporter.",
     ]
 
-    /// The ends of the other keys of TLS and SASL that protect something in Kafka or Confluent Server.
+    /// The suffixes of other TLS and SASL keys that protect something in Kafka or Confluent Server.
     private static let protectingEnds = [
         ".class", ".jaas.config", "ssl.provider", ".validation.enabled",
     ]
@@ -45,13 +45,13 @@ struct KafkaSecurityKeys {
     /// Whether ignoring the key admits nobody whom Kafka would refuse.
     static func isHarmless(_ key: String, _ value: String) -> Bool {
         if key.hasSuffix("sasl.jaas.config"), let module = try? JaasParser.module(in: value) {
-            // Kafka ignores the key unless a mechanism stands before it.
+            // Kafka ignores the key unless it has a mechanism as its prefix.
             if module.kind == .plain { return !key.hasSuffix("plain.sasl.jaas.config") }
             if module.kind != nil { return module["unsecuredValidatorRequiredScope"] == nil }
         }
         if key.hasSuffix("ssl.protocol") { return ["TLS", "TLSv1.2", "TLSv1.3"].contains(value) }
         if key.hasSuffix("manager.algorithm") { return ["PKIX", "SunX509"].contains(value) }
-        // They turn on and tune a kind of login that does not exist here.
+        // Delegation tokens do not exist here.
         if key.hasPrefix("delegation.token.") { return true }
         if key.contains("ssl.allow.") { return value.lowercased() == "true" }
         return isBuiltIn(value) || outboundParts.contains { key.contains($0) } || isInert(key)
@@ -59,8 +59,8 @@ struct KafkaSecurityKeys {
 
     /// Whether it looks like a key of TLS or SASL, and protects nothing in Kafka either.
     ///
-    /// Files gather such keys, since Kafka ignores what it does not know. One that resembles a
-    /// setting does not count: its author relies on that setting.
+    /// Such keys accumulate in files, because Kafka ignores unknown keys. A key that resembles a
+    /// setting is not inert: its author relies on that setting.
     private static func isInert(_ key: String) -> Bool {
         // Widely copied, and meant for TLS, which has no mechanisms.
         if key == "ssl.enabled.mechanisms" { return true }
@@ -81,7 +81,7 @@ struct KafkaSecurityKeys {
     private(set) var errors: [String] = []
     private(set) var warnings: [String] = []
 
-    /// `isFromKafka` says whether a properties file or the `KAFKA_*` variables count.
+    /// `isFromKafka` says whether a properties file or the `KAFKA_*` variables are read.
     init(
         _ keys: KafkaOnlyKeys,
         isFromKafka: Bool,

@@ -4,18 +4,18 @@ import ServerDefaults
 
 /// The password with which Kafka's controllers or brokers log in to each other.
 ///
-/// It stands in for `raft.secret.file`. Kafka admits every user of such a listener and leaves the
-/// rest to ACLs. The Raft port has none, so only this one password admits a node, and it is not used
-/// if it would give somebody more than the client listeners do.
+/// It replaces `raft.secret.file`. Kafka admits every user of such a listener and leaves the rest
+/// to ACLs. The Raft port has no ACLs, so only this one password admits a node, and it is not used
+/// if it would give somebody more access than the client listeners do.
 struct NodePassword {
-    /// What a node presents on one of Kafka's listeners.
+    /// The credentials of a node on one of Kafka's listeners.
     struct Login {
         let listener: String
         let user: String
         let password: KeyPassword
-        /// The others that its JAAS configuration admits.
+        /// The other users that the listener's JAAS configuration admits.
         var otherUsers: [String] = []
-        /// The keys of Kafka that it was found by, which are therefore not ignored.
+        /// The Kafka keys that the login was read from; they are not reported as ignored.
         var usedKeys: [String] = []
     }
 
@@ -26,12 +26,12 @@ struct NodePassword {
     }
 
     private static let mechanisms = ["plain", "scram-sha-512", "scram-sha-256"]
-    /// What the passwords of guides and templates are made of.
+    /// Words that the passwords in guides and templates consist of.
     private static let exampleWords = [
         "placeholder", "controller", "password", "changeit", "changeme", "bitnami", "secret",
         "broker", "admin", "inter", "kafka", "user",
     ]
-    /// Characters besides such words; Bitnami's chart generates ten.
+    /// The fewest characters besides such words; Bitnami's chart generates ten.
     private static let leastLength = 8
     private static let advisedLength = 16
 
@@ -62,7 +62,7 @@ struct NodePassword {
         return !acls.isEnabled || acls.superUsers.contains(Principal(user: user))
     }
 
-    /// The letters and digits that are neither the user's name nor a word of examples.
+    /// The number of letters and digits outside the user's name and the example words.
     private var strength: Int {
         var rest = login.password.text.lowercased()
         for word in Self.exampleWords + [login.user.lowercased()] where word.count > 2 {
@@ -71,7 +71,7 @@ struct NodePassword {
         return rest.count { !"-_. ".contains($0) }
     }
 
-    /// Whether guessing it gives other machines anything that the client listeners keep from them.
+    /// Whether guessing the password gives other machines more access than the client listeners do.
     private var opensMoreIfGuessed: Bool {
         guard let raft = configuration.cluster.raftAddress, !raft.isLoopback else { return false }
         return !configuration.listeners.contains {
@@ -80,7 +80,7 @@ struct NodePassword {
         }
     }
 
-    /// Why it cannot stand in for a secret.
+    /// Why the password cannot replace a secret, if it cannot.
     var objection: String? {
         let text = login.password.text
         if text.hasSuffix("-placeholder") || (text.contains("${") && text.contains("}")) {
@@ -134,7 +134,7 @@ extension NodePassword {
         let configuration: ServerConfiguration
         let keys: KafkaOnlyKeys
         let providers: ConfigProviders
-        /// `nil` unless the `KAFKA_*` variables count.
+        /// `nil` unless the `KAFKA_*` variables are read.
         let image: BitnamiImage?
 
         func login(on listener: String, isController: Bool) -> Login? {
@@ -179,7 +179,7 @@ extension NodePassword {
             return modules.filter { $0.kind == (mechanism == "plain" ? .plain : .scram) }
         }
 
-        /// Only those of SCRAM are no settings here.
+        /// Finds a SCRAM JAAS key; the JAAS key of PLAIN is a setting.
         private func jaasKey(_ mechanism: String, _ listener: String) -> KafkaOnlyKey? {
             // A variable spells dots, hyphens and underscores alike.
             func words(_ key: String) -> [Substring] {

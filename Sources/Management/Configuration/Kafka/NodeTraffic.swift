@@ -1,14 +1,14 @@
 import Security
 import ServerDefaults
 
-/// What Kafka's keys ask of the traffic between brokers and controllers, which here is all on
-/// `raft.addr`.
+/// The security that Kafka's keys require between brokers and controllers; here all that traffic
+/// uses `raft.addr`.
 struct NodeTraffic {
     private struct Demand {
         let subject: String
         let listener: String
         let asked: SecurityProtocol
-        /// Release 0.2.0 started with it, and did nothing.
+        /// Whether release 0.2.0 accepted the key and ignored it.
         let wasIgnored: Bool
     }
 
@@ -64,10 +64,10 @@ struct NodeTraffic {
         )
     }
 
-    /// The listener whose stores the nodes are to use, where no `raft.tls` setting says.
+    /// The listener whose key stores the nodes use between them, unless `raft.tls.*` is set.
     ///
-    /// A node that has run in the clear despite such a key goes on so: in a rolling upgrade it could
-    /// not reach the others.
+    /// A node that has run without TLS despite such a key continues without it: during a rolling
+    /// upgrade it could not reach the other nodes otherwise.
     func tlsListener(on machine: Machine) -> String? {
         let hasRunInTheClear =
             machine.hasData(in: configuration.dataDirectory)
@@ -79,10 +79,10 @@ struct NodeTraffic {
         }?.listener
     }
 
-    /// The password by which the nodes are to admit each other, where no `raft` setting guards the port.
+    /// The password with which the nodes authenticate, unless a `raft` setting protects the port.
     ///
-    /// The controllers' comes first. A node that has run without a secret despite the brokers' goes on
-    /// so, as for TLS.
+    /// The controllers' password is preferred. As with TLS, a node that has run without a secret
+    /// despite the brokers' password continues without one.
     func password(in sources: NodePassword.Sources, on machine: Machine) -> NodePassword? {
         let asking = demands.filter(\.asked.usesSASL)
         let ordered =
@@ -94,14 +94,14 @@ struct NodeTraffic {
         let hasRunWithout =
             asking.allSatisfy(\.wasIgnored) && machine.hasData(in: configuration.dataDirectory)
             && !machine.exists(configuration.nodePasswordMarker)
-        // Where the controllers log in otherwise, the brokers' password would be a weaker way in.
+        // If the controllers use another login, the brokers' password would weaken the port.
         guard let login = logins.first, !hasRunWithout,
             login.listener == ordered.first?.listener
         else { return nil }
         return NodePassword(login, among: logins, configuration)
     }
 
-    /// These stop any node.
+    /// Errors that prevent the start, whether or not the node has data.
     var errors: [String] { mismatches + demands.filter { !$0.wasIgnored }.compactMap(shortfall) }
 
     /// See ``UnmetProtections``.
@@ -160,6 +160,6 @@ struct NodeTraffic {
 extension ServerConfiguration {
     /// A file that exists once the node has used a listener's stores between nodes.
     package var nodeTLSMarker: String { dataDirectory + "/node-tls" }
-    /// The same for a password that stands in for `raft.secret.file`.
+    /// A file that exists once the node has used a password in place of `raft.secret.file`.
     package var nodePasswordMarker: String { dataDirectory + "/node-password" }
 }

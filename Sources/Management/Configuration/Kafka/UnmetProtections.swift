@@ -12,7 +12,7 @@ import ServerDefaults
 ///
 /// Release 0.2.0 ignored them all, so none stops a node that has data.
 struct UnmetProtections {
-    /// Limits that do not exist here, also after a listener's prefix, and what comes closest.
+    /// Kafka's limits that do not exist here, also per listener, each with its alternative.
     private static let missingLimits: [(key: String, instead: String)] = [
         ("max.connections", "max.connections, which counts all listeners together"),
         ("max.connection.creation.rate", "the quota connection_creation_rate"),
@@ -93,7 +93,7 @@ struct UnmetProtections {
         }
     }
 
-    /// For a limit of Kafka that a broader one of ours covers; setting ours settles it.
+    /// The message for a limit of Kafka that a broader setting here covers; none once that is set.
     private func excess(over asked: String, of key: String, _ ours: Int) -> String? {
         guard let limit = Double(asked), limit > 0, Double(ours) > limit,
             !configuration.isGiven(key)
