@@ -48,7 +48,7 @@ package final class NodeCallRouter: Sendable {
 
     package init() {}
 
-    /// Until then the handler's operations are refused.
+    /// Registers a handler; until then its operations are refused.
     package func register(_ handler: some NodeCallHandler) {
         for route in handler.routes {
             let earlier = routes.withLock { $0.updateValue(route, forKey: route.operation) }

@@ -22,7 +22,7 @@ package enum NodeCallError: Error {
 
 /// Sends calls to the other nodes of the cluster.
 package protocol NodeCalls: Sendable {
-    /// The nodes that are heard, and the incarnation of each.
+    /// The nodes that are sending heartbeats, and the incarnation of each.
     var livePeers: [Int32: UInt64] { get }
 
     /// Sends an encoded request; ``send(_:_:to:within:)`` is the typed form.

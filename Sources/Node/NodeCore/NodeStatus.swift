@@ -4,12 +4,13 @@ import Bytes
 package struct NodeStatus: Sendable, Equatable, BinaryCodable {
     package var isDiskFull: Bool
     package var isLogStuck: Bool
-    /// Replicas could not be started, or have failed, and nobody else is known to lead.
+    /// Whether replicas could not be started or have failed, and no other node is known to lead
+    /// them.
     package var hasOffline = false
     /// Only if it was requested.
     package var replicas: ReplicaReport?
 
-    /// It can write nothing now.
+    /// Whether the node can write nothing now.
     package var isFull: Bool { isDiskFull || isLogStuck }
 
     package init(isDiskFull: Bool = false, isLogStuck: Bool = false) {

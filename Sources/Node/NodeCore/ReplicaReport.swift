@@ -21,7 +21,7 @@ package struct ReplicaReport: Sendable, Equatable, BinaryCodable {
     package var conditions: [NodeCondition] = []
     /// The Raft groups whose replica stopped uncleanly with cached writes, and has not caught up.
     package var lackingCachedWrites: Set<UInt64> = []
-    /// By Raft group, of those that it leads.
+    /// The recorded losses of the Raft groups that the node leads.
     package var losses: [UInt64: CachedWrites.Losses] = [:]
 
     package init(led: Set<UInt64>, offline: Set<UInt64>, damage: [DamagedRecords]) {

@@ -27,7 +27,8 @@ package struct ForwardedClient: Equatable, Sendable, BinaryCodable {
         return writer.finishContiguous()
     }
 
-    /// No client comes with a node's own request, or at an earlier feature level.
+    /// Splits a payload; the client is `nil` for a node's own request, and at an earlier feature
+    /// level.
     package static func split(
         _ payload: ByteSlice
     ) throws(MalformedBytes) -> (client: Self?, request: ByteSlice) {
