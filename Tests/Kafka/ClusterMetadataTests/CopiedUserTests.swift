@@ -47,11 +47,11 @@ import Testing
     {
         var copying = link
         copying.extras.insert(.users)
-        cluster.commit(cluster.controller.decide([.featureLevel(.level3)], ()))
+        cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level3)]) })
         #expect(try run(.create(copying)) == .invalidRequest)
         #expect(try run(.create(link)) == nil)
         #expect(try run(.replace(link, with: copying)) == .invalidRequest)
-        cluster.commit(cluster.controller.decide([.featureLevel(.level4)], ()))
+        cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
         #expect(try follow(user("copy", 1)) == .invalidRequest)
         #expect(try run(.replace(link, with: copying)) == nil)
         cluster.run(

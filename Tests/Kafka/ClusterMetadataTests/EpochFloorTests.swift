@@ -6,7 +6,7 @@ import Testing
     private var cluster = Cluster()
 
     private mutating func delete(after epoch: Int32, at level: FeatureLevel = .level3) {
-        _ = cluster.controller.decide([.featureLevel(level)], ())
+        _ = cluster.controller.decide { $0.add([.featureLevel(level)]) }
         cluster.create("t", partitions: 3)
         cluster.electPreferred(epoch: epoch)
         cluster.run(.deleteTopics([Cluster.id(1)]))

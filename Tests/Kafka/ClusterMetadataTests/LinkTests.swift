@@ -28,7 +28,7 @@ import Testing
 
     /// The link mirrors `a` and `b`, with the ids 1 and 2.
     init() {
-        cluster.commit(cluster.controller.decide([.featureLevel(.level3)], ()))
+        cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level3)]) })
         run(.create(Self.link))
         run(.addTopics(linkID: Self.link.id, [Self.mirror("a", 1), Self.mirror("b", 2)]))
     }
@@ -240,7 +240,7 @@ import Testing
         #expect(saved.sortedTopics.map(\.isReadOnly) == [false, true])
 
         var restored = Cluster()
-        _ = restored.controller.decide([.featureLevel(.level3)], ())
+        _ = restored.controller.decide { $0.add([.featureLevel(.level3)]) }
         let restore = ClusterRestore(point: "1-1", epoch: 1, firstProducerID: 1)
         restored.run(
             .bucket(.beginRestore(BucketClaim(incarnation: 2, token: Cluster.id(9)), restore))
@@ -265,7 +265,7 @@ import Testing
             .replace(Self.link, with: kept),
         ]
         for command in commands { #expect(run(command) == .invalidRequest) }
-        cluster.commit(cluster.controller.decide([.featureLevel(.level4)], ()))
+        cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
         for command in commands { #expect(run(command) == nil) }
         #expect(cluster.image.links.promotions(of: kept) == [terms])
 
@@ -276,7 +276,7 @@ import Testing
         #expect(run(.promotion(linkID: kept.id, cancelled, back)) == nil && state(2) == .mirroring)
         for release in [TopicRelease.unknown, .failedOver, .promoted(offsets: 7)] {
             let record = LinkRecord.released(linkID: kept.id, topic: "\(release)", release)
-            cluster.commit(cluster.controller.decide([.link(record)], ()))
+            cluster.commit(cluster.controller.decide { $0.add([.link(record)]) })
         }
         #expect(run(.reclaim(linkID: kept.id, topics: ["unknown"])) == nil)
         for record in cluster.log {
@@ -293,7 +293,7 @@ import Testing
     {
         let brokers = [BrokerEndpoint(host: "second", port: 9092)]
         #expect(run(.rememberBrokers(of: Self.link, brokers)) == .invalidRequest)
-        cluster.commit(cluster.controller.decide([.featureLevel(.level4)], ()))
+        cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level4)]) })
         #expect(run(.rememberBrokers(of: Self.link, brokers)) == nil)
         let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
         let saved = try MetadataImage(log: snapshot.map { try .init(decoding: $0.encoded()) })

@@ -11,7 +11,7 @@ import Testing
     private var cluster = Cluster(maxPartitions: 10)
 
     init() {
-        cluster.log += cluster.controller.decide([.featureLevel(.level4)], ()).records
+        cluster.log += cluster.controller.decide { $0.add([.featureLevel(.level4)]) }.records
         cluster.create("t", partitions: 3)
     }
 
@@ -106,7 +106,7 @@ import Testing
         #expect(acts.isEmpty && cluster.image.partitionCount == 0)
 
         var old = Cluster()
-        old.log += old.controller.decide([.featureLevel(.level3)], ()).records
+        old.log += old.controller.decide { $0.add([.featureLevel(.level3)]) }.records
         old.create("t")
         let off = MetadataCommand.ConfigAlteration("undo.retention.ms", .set("0"))
         #expect(old.run(.alterBrokerConfigs([off], validateOnly: false)).code != ErrorCode.none)
