@@ -2,15 +2,16 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 
-/// What came of asking the metadata's leader once.
+/// The outcome of one call to the metadata leader.
 package enum MetadataAttempt: Sendable, BinaryCodable {
-    /// Done, and part of every image that reaches `position`, an offset of the metadata's log.
+    /// The command took effect, and is in every image that reaches `position`, an offset of the
+    /// metadata log.
     case responded(MetadataResult, position: Int64)
-    /// Not done, and not to be tried again.
+    /// The command did not take effect, and must not be retried.
     case refused(MetadataError)
-    /// Not done: to be tried with another node.
+    /// The command did not take effect, and should be sent to another node.
     case notLeading(MetadataError)
-    /// Perhaps done: to be sent again as a retry.
+    /// The command may have taken effect, and should be resent as a retry.
     case unknown(MetadataError)
 
     package static let layout = Layout<Self>(cases: [

@@ -40,7 +40,7 @@ package enum NodeOperation: UInt8, Sendable {
     case verifyTransaction = 15
     /// Appends transaction markers.
     case writeMarkers = 16
-    /// What the bucket has of a partition.
+    /// A partition's extents in the bucket.
     case remoteLog = 19
     /// Performs a step of a cut.
     case cutStep = 20

@@ -1,6 +1,6 @@
 import Bytes
 
-/// What a node tells another of itself.
+/// A node's report of its own state to another node.
 package struct NodeStatus: Sendable, Equatable, BinaryCodable {
     package var isDiskFull: Bool
     package var isLogStuck: Bool

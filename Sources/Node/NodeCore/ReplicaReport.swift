@@ -1,7 +1,7 @@
 import Admin
 import Bytes
 
-/// What only a node itself knows about its replicas, for the health of every node.
+/// A node's report of its replicas, from which every node computes the cluster's health.
 ///
 /// It follows the ``NodeStatus`` in the response to a request whose payload is ``request``. Release
 /// 0.1.0 ignores that payload and sends no report.

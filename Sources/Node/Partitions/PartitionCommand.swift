@@ -1,7 +1,7 @@
 import Bytes
 import LogStorage
 
-/// What a partition's Raft log carries beside batches.
+/// An entry of a partition's Raft log that is not a record batch.
 ///
 /// An entry begins with a tag u8: 0 for a batch, one of the cases below, or else a feature's.
 package enum PartitionCommand: Equatable {

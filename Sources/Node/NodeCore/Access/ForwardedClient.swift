@@ -2,9 +2,10 @@ import Bytes
 import ClusterMetadata
 import Security
 
-/// The client in whose name a node forwards a metadata command or a produce.
+/// The client on whose behalf a node forwards a metadata command or a produce.
 ///
-/// From ``FeatureLevel/level3`` on it precedes them; neither begins with the marker by itself.
+/// From ``FeatureLevel/level3`` on it precedes the request; neither kind of request begins with the
+/// marker.
 package struct ForwardedClient: Equatable, Sendable, BinaryCodable {
     private static let marker = UInt8.max
 
