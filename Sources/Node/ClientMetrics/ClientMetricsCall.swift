@@ -119,13 +119,3 @@ extension ClientMetricsReceiver {
             .map { ClientReport($0.key.id, $0.value, at: now, withValues: id != nil) }
     }
 }
-
-extension ClientMetricsCall {
-    static func encoded(_ reports: [ClientReport]) -> ByteSlice {
-        ClientReport.listLayout.encode(reports)
-    }
-
-    static func reports(in response: ByteSlice) throws -> [ClientReport] {
-        try ClientReport.listLayout.decode(response)
-    }
-}

@@ -154,6 +154,7 @@ import Testing
         #expect(node.client().push() == .none)
         let reports = node.receiver.reports(of: client.id)
         #expect(reports.map { $0.values.map(\.value) } == [[0.25, 9]])
-        #expect(try ClientMetricsCall.reports(in: ClientMetricsCall.encoded(reports)) == reports)
+        let layout = ClientReport.listLayout
+        #expect(try layout.decode(layout.encode(reports)) == reports)
     }
 }
