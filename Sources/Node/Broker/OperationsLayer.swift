@@ -49,6 +49,7 @@ struct OperationsLayer: Sendable {
             clusterName: boot.directory.clusterID,
             version: boot.settings.version,
             maintenance: partitions.maintenance,
+            storage: partitions.features.objectStorage,
             statistics: statistics,
             recoveryPoints: recoveryPoints,
             worker: control.worker,

@@ -1,5 +1,6 @@
 import Backup
 import ControlPlane
+import LogMaintenance
 import NodeCore
 import Partitions
 import Platform
@@ -38,6 +39,7 @@ struct UndoLayer: Sendable {
             eraser: Eraser(
                 cluster: cluster,
                 maintenance: partitions.maintenance,
+                storage: partitions.features.objectStorage,
                 recoveryPoints: recoveryPoints,
                 staticConfigs: boot.settings.broker.brokerConfigs,
                 isSettled: { await follower.isSettled },

@@ -9,13 +9,16 @@ import Platform
 /// Why a node cannot use the object store; none of it makes the node unready or stops produces.
 package struct ObjectStoreHealth: Sendable {
     let maintenance: [ShardMaintenance]
+    /// `nil` without `object.store.url`.
+    let storage: NodeObjectStorage?
 
-    package init(maintenance: [ShardMaintenance]) {
+    package init(maintenance: [ShardMaintenance], storage: NodeObjectStorage?) {
         self.maintenance = maintenance
+        self.storage = storage
     }
 
     package func failures(in image: MetadataImage) async -> [String] {
-        guard let storage = maintenance[0].objectStorage else { return await withoutStore(image) }
+        guard let storage else { return await withoutStore(image) }
         var failures: [String] = []
         if let error = storage.bucket.failure {
             failures.append("the object store fails: \(error)")

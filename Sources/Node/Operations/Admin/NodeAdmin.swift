@@ -31,6 +31,7 @@ package final class NodeAdmin: AdminView {
         clusterName: String,
         version: String,
         maintenance: [ShardMaintenance],
+        storage: NodeObjectStorage?,
         statistics: ClusterStatistics,
         recoveryPoints: RecoveryPointService?,
         worker: Worker,
@@ -41,11 +42,11 @@ package final class NodeAdmin: AdminView {
         self.cluster = cluster
         self.worker = worker
         self.metrics = metrics
-        bucket = maintenance[0].objectStorage?.bucket
+        bucket = storage?.bucket
         points = recoveryPoints
         healthCheck = HealthCheck(
             cluster,
-            objectStore: ObjectStoreHealth(maintenance: maintenance),
+            objectStore: ObjectStoreHealth(maintenance: maintenance, storage: storage),
             recoveryPoints: recoveryPoints,
             worker: worker
         )

@@ -28,6 +28,7 @@ package struct Eraser: NodeCallHandler {
     package init(
         cluster: ClusterState,
         maintenance: [ShardMaintenance],
+        storage: NodeObjectStorage?,
         recoveryPoints: RecoveryPointService?,
         staticConfigs: [String: String],
         isSettled: @escaping @Sendable () async -> Bool,
@@ -39,7 +40,7 @@ package struct Eraser: NodeCallHandler {
         disk = DiskEraser(
             ErasedNode(cluster: cluster, maintenance: maintenance, isSettled: isSettled)
         )
-        if let storage = maintenance[0].objectStorage, let recoveryPoints {
+        if let storage, let recoveryPoints {
             bucket = BucketEraser(storage, points: recoveryPoints, loop: cluster.loop)
         } else {
             bucket = nil
