@@ -47,7 +47,7 @@ package final class PartitionLog: @unchecked Sendable {
         case open
         /// A snapshot is about to replace the whole log.
         case replacing
-        /// The log is deleted, and writes nothing more, which would recreate its directory.
+        /// The log is deleted; any further write would recreate its directory, so none is made.
         case discarded
     }
 
@@ -61,8 +61,7 @@ package final class PartitionLog: @unchecked Sendable {
     private var lastGeneration: UInt32
     var retention = LogRetention()
     private var needsCheckpoint = false
-    /// The leftovers found when the log was opened, which must be cleared before anything is
-    /// written.
+    /// The leftovers found at opening, which must be cleared before anything is written.
     package private(set) var leftovers: Leftovers
     private(set) var tail = BatchWindow()
     /// The last checkpoint that was written.
@@ -258,16 +257,13 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Damage
 
-    /// The known damage of the segments, by offset; an entry is removed when its segment is
-    /// replaced or dropped.
+    /// The known damage by offset, until its segment is replaced or dropped.
     package var damage: [SegmentDamage] { manifest.damage }
 
     /// The segment that has the damage; `nil` if it was dropped or replaced since it was read.
     package func segment(of damage: SegmentDamage) -> Segment? { manifest.segment(of: damage) }
 
-    /// Records damage.
-    ///
-    /// - Returns: Whether the damage is new and in a current segment.
+    /// Records damage, and returns whether it is new and in a current segment.
     @discardableResult
     package func recordDamage(_ damage: SegmentDamage) -> Bool { manifest.record(damage) }
 
@@ -346,8 +342,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// Applies the result of a flush; its batches stay in memory if they are `wanted` there.
     ///
-    /// - Throws: The flush's error; the flushed Raft index is then unchanged, and another flush may
-    ///   begin.
+    /// - Throws: The flush's error; ``flushedRaftIndex`` is unchanged, and another flush may begin.
     package func finishFlush(_ result: FlushResult, wanted: Bool = true) throws(FileError) {
         writers.finish(result)
         if lifecycle != .discarded {
@@ -363,8 +358,7 @@ package final class PartitionLog: @unchecked Sendable {
         flushedRaftIndex = checkpoint.raftIndex
     }
 
-    /// Records the batches that are now in segments, even if the checkpoint failed to become
-    /// durable.
+    /// Records the batches that are in segments, even if the checkpoint is not durable.
     private func take(_ written: FlushWork.Staged, wanted: Bool) {
         checkpoint = written.checkpoint
         manifest.apply(.append(written.appended))
@@ -383,8 +377,7 @@ package final class PartitionLog: @unchecked Sendable {
         }
     }
 
-    /// Returns work that truncates the padding of the newest segment, so that Kafka's tools can
-    /// read it.
+    /// Returns work that truncates the newest segment's padding, so that Kafka's tools can read it.
     ///
     /// The work must be given to the flush worker before another flush begins. It is `nil` during a
     /// flush or while batches are written ahead, since it would truncate them.
@@ -512,8 +505,7 @@ package final class PartitionLog: @unchecked Sendable {
         if hasRetiredSegments { needsCheckpoint = true }
     }
 
-    /// Cancels the rewrite, and leaves its files to be removed or replaced with the whole
-    /// directory.
+    /// Cancels the rewrite, whose files are removed or replaced with the whole directory.
     private func abandonRewrite() {
         rewrite?.cancel()
         rewrite = nil
@@ -538,8 +530,7 @@ package final class PartitionLog: @unchecked Sendable {
         guard let checkpoint = replacement?.checkpoint else { return }
         forget()
         self.checkpoint = checkpoint
-        // Each replica applies retention by itself, so records that were deleted here do not come
-        // back.
+        // Each replica applies its own retention, so records deleted here do not come back.
         logStartOffset = min(
             max(logStartOffset, checkpoint.logStartOffset),
             checkpoint.logEndOffset
@@ -569,8 +560,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Retention
 
-    /// Drops records that are too old, exceed the size limit, or are below the log start
-    /// (``LogRetention``).
+    /// Drops records that are expired, in excess, or below the log start (``LogRetention``).
     ///
     /// - Parameters:
     ///   - now: Milliseconds since 1970.
