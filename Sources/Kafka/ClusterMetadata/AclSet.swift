@@ -1,14 +1,15 @@
 import Security
 
-/// The cluster's ACLs, indexed so that a check allocates nothing and does not depend on their number.
+/// The cluster's ACLs, indexed so that a check allocates nothing and does not depend on their
+/// number.
 ///
-/// A copy costs nothing, and a change after it a few small nodes. A check reads the resource's name
-/// once, and looks up the name, the wildcard, and each of its prefixes that is as long as the name
-/// of some prefixed ACL.
+/// A copy is free, and a change after a copy allocates a few small nodes. A check reads the
+/// resource's name once, and looks up the name, the wildcard, and each prefix of the name that is
+/// as long as the name of some prefixed ACL.
 ///
 /// Names of resources and principals are in the form that `String(wireBytes:)` gives.
 package struct AclSet: Sendable {
-    /// By ``NameHash``; more than one only where hashes collide.
+    /// Keyed by ``NameHash``; a list has several elements only if hashes collide.
     private var resources = PersistentMap<UInt64, [ResourceAcls]>()
     private var byPrincipal = PersistentMap<Principal, PersistentMap<AclBinding, Void>>()
     /// In ascending order of length.
@@ -103,7 +104,8 @@ package struct AclSet: Sendable {
 
     // MARK: Checks
 
-    /// What the ACLs of a resource say about a client; `nil` if no ACL of anybody matches it.
+    /// The grants that a resource's ACLs give a client; `nil` if the resource has no ACL for any
+    /// principal.
     package func grants(
         to client: ClientIdentity,
         on type: ResourceType,
@@ -192,9 +194,9 @@ package struct AclSet: Sendable {
     }
 }
 
-/// FNV-1a, whose value for a name continues that of each of its prefixes.
+/// FNV-1a, which computes the hashes of all prefixes of a name in one pass.
 ///
-/// Only those who may create ACLs can make stored names collide.
+/// Only principals that may create ACLs can make stored names collide.
 private struct NameHash {
     private var value: UInt64
 

@@ -23,12 +23,12 @@ package enum BrokerConfigurationKeys {
     static let sinceLevel3 =
         DynamicSetting.allCases.map(\.key) + KafkaBrokerKeys.all + DeadLetterKeys.all
 
-    /// Likewise below ``FeatureLevel/level4``; they hold for the whole cluster.
+    /// Keys that need ``FeatureLevel/level4``; they apply to the whole cluster.
     static let sinceLevel4 = [
         ClockAcceptance.key, UndoState.retentionKey, DeadLetterKeys.requireRead,
     ]
 
-    /// The keys that are no topic's default; only their dynamic values are known here.
+    /// The keys that are not defaults for topics; only their dynamic values are known here.
     package static let ofNode = rates + sinceLevel3 + sinceLevel4
 
     package static let topicDefaults = TopicConfigurationKey.all.filter { $0.brokerKey != nil }

@@ -59,7 +59,8 @@ extension MetadataImage.Broker {
         return name == BrokerListener.defaultName && port != 0 ? registration.kafka : nil
     }
 
-    /// For interfaces that have one address per broker: that of PLAINTEXT, or else the first.
+    /// The address of PLAINTEXT, or else of the first listener, for APIs with one address per
+    /// broker.
     package var mainAddress: BrokerEndpoint? {
         address(ofListener: BrokerListener.defaultName) ?? registeredListeners?.first?.address
     }

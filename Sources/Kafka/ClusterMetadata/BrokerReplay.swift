@@ -1,11 +1,11 @@
 import KafkaWire
 
-/// What the records of brokers change.
+/// Replays the records about brokers.
 extension MetadataImage {
     mutating func replayBroker(_ record: MetadataRecord) {
         switch record {
         case .broker(let id, let host, let port, let rack):
-            // A broker of a standalone node's log: it is not known which directory it has.
+            // This record comes from a standalone node's log, and has no directory id.
             let registration = BrokerRegistration(
                 id: id,
                 directoryID: .zero,
@@ -27,7 +27,7 @@ extension MetadataImage {
             modifyBroker(id, epoch) { broker in
                 broker.isFenced = isFenced
                 broker.isStopping = isStopping
-                // It is heard with the disk that was given up for lost.
+                // The broker is live again, with the disk that was declared lost.
                 if !isFenced { broker.mayBeReplaced = false }
             }
         case .brokerReplacement(let id, let directoryID):
@@ -78,9 +78,11 @@ extension MetadataImage {
         change(&brokers[place])
     }
 
-    /// The broker came back without what it had acknowledged and voted.
+    /// Renews the replicas of a broker that has returned without its acknowledged entries and
+    /// votes.
     ///
-    /// It must not count as the voter it was; each of its groups takes it out and adds it anew.
+    /// The broker must not count as the same voter, so each of its groups removes it and adds it
+    /// again.
     private mutating func renewReplicas(on broker: Int32) {
         var affected: [(UInt64, ReplicaAssignment)] = []
         topics.forEach { _, topic in
@@ -100,7 +102,8 @@ extension MetadataImage {
 }
 
 extension ReplicaAssignment {
-    /// It may be a member, and must leave first; one that leaves anyway need not come back.
+    /// The broker may still be a member, so it must leave first; it rejoins only if it is in the
+    /// target.
     fileprivate mutating func renew(_ broker: Int32) {
         guard !renewing.contains(broker) else { return }
         rejoining.removeAll { $0 == broker }
@@ -110,6 +113,6 @@ extension ReplicaAssignment {
 }
 
 extension Int64 {
-    /// Without a trap at the end of the range, which no honest counter reaches.
+    /// Saturates instead of trapping; no valid counter reaches the maximum.
     fileprivate var addingOne: Int64 { self == .max ? .max : self + 1 }
 }

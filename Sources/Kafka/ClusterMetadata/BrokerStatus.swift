@@ -2,23 +2,24 @@ import Bytes
 import KafkaProtocol
 import KafkaWire
 
-/// How far a broker is on its way out of the cluster; the numbers are stored.
+/// The stage of a broker's removal from the cluster; the raw values are stored.
 ///
 ///     active  <->  draining  ->  leaving  ->  removed
 package enum BrokerStatus: UInt8, Sendable, BinaryCodable {
     case active
-    /// It gets no new replica, and hands its leaderships over.
+    /// The broker gets no new replicas, and transfers its leaderships.
     case draining
-    /// It has no replica; the metadata leader takes its vote and then its registration.
+    /// The broker has no replicas; the metadata leader removes it as a voter and then unregisters
+    /// it.
     case leaving
 }
 
 /// A data directory that must never take part again.
 package struct RemovedNode: Sendable, Equatable, BinaryCodable {
-    /// This many are remembered; the oldest is forgotten first.
+    /// The maximum number of remembered nodes; the oldest is forgotten first.
     package static let limit = 1_000
 
-    /// -1 if the node goes on under another directory id, and so keeps its configured address.
+    /// -1 if the node continues under another directory id, and so keeps its configured address.
     package let id: Int32
     package let directoryID: KafkaUUID
 

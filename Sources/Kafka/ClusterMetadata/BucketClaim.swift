@@ -5,7 +5,7 @@ import KafkaWire
 package struct BucketClaim: Sendable, Equatable, BinaryCodable {
     /// 1 for the first cluster under the prefix; a restored cluster takes the next number.
     package let incarnation: UInt32
-    /// Tells this cluster from another that claims the same incarnation.
+    /// Distinguishes this cluster from another that claims the same incarnation.
     package let token: KafkaUUID
     /// Whether a node has seen the claim in the store; from then on, a prefix without it is the
     /// wrong one.

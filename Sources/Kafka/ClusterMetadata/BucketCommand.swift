@@ -2,18 +2,18 @@ import Bytes
 
 /// A claim to the object store's prefix, or a step of a restore from it.
 ///
-/// Every node may send each of them, any number of times: the first takes effect. All need
+/// Any node may send a command any number of times; only the first takes effect. All commands need
 /// ``FeatureLevel/level2``.
 package enum BucketCommand: Sendable, Equatable, BinaryCodable {
-    /// Once the cluster has a claim, this can only mark that one as written.
+    /// Once the cluster has a claim, this command can only mark that claim as written.
     case claim(BucketClaim)
     case beginRestore(BucketClaim, ClusterRestore)
     /// `brokerConfig`, `entityConfig`, `security`, `policy` and `link` records; others are refused.
     case restoreConfigs([MetadataRecord])
-    /// Their configurations are taken as saved, and their replicas are placed anew.
+    /// The topics keep their saved configurations, but their replicas are placed again.
     case restoreTopics([MetadataCommand.TopicCreation])
     case advanceRestore(to: ClusterRestore.Stage)
-    /// Takes effect only if the first are current; needs ``FeatureLevel/level3``.
+    /// Takes effect only if the first value is still current; needs ``FeatureLevel/level3``.
     case replaceGenerations(BucketGenerations, with: BucketGenerations)
 
     package static let layout = Layout<Self>(cases: [

@@ -1,13 +1,13 @@
 import Bytes
 
-/// One step of a cluster's history in its bucket, which tells it from copies of its directories.
+/// One step of a cluster's history in its bucket, which distinguishes the cluster from its copies.
 package struct BucketGeneration: Sendable, Equatable, BinaryCodable {
     package static let maxNumber: UInt64 = 1 << 62
 
     package let number: UInt64
     /// Random, so two clusters that reach one number differ.
     package let token: UInt64
-    /// The token of the last generation that fenced all copies for good; 0 before the first.
+    /// The token of the last generation that permanently fenced all copies; 0 before the first.
     package let fence: UInt64
 
     package init(number: UInt64, token: UInt64, fence: UInt64) {
@@ -23,9 +23,9 @@ package struct BucketGeneration: Sendable, Equatable, BinaryCodable {
 ///
 /// A generation is committed before it is written, so no crash leaves one that looks foreign.
 package struct BucketGenerations: Sendable, Equatable, BinaryCodable {
-    /// The newest that a node has seen in the bucket.
+    /// The newest generation that a node has seen in the bucket.
     package var written: BucketGeneration?
-    /// The next, which may be in the bucket already.
+    /// The next generation, which may be in the bucket already.
     package var intended: BucketGeneration?
 
     package init(written: BucketGeneration? = nil, intended: BucketGeneration? = nil) {

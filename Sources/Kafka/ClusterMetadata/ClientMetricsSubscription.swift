@@ -73,7 +73,7 @@ package struct ClientMetricsSubscription: Sendable {
                     + " \(Selector.allCases.map(\.rawValue).joined(separator: ", "))"
             )
         }
-        // Kafka would silently use only the last.
+        // Kafka would silently use only the last pattern.
         guard patterns[selector] == nil else {
             throw .init(.invalidConfig, "match has \(parts[0]) twice; join the patterns with |")
         }

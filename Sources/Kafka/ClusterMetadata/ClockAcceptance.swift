@@ -1,6 +1,6 @@
 /// An operator's statement that the nodes' clocks are right, although they have jumped.
 ///
-/// It names the time, so that it cannot vouch for a later jump.
+/// The statement includes the time, so that it does not cover a later jump.
 package enum ClockAcceptance {
     package static let key = ConfigurationKey(
         "clock.accepted.time",
@@ -13,7 +13,7 @@ package enum ClockAcceptance {
 }
 
 extension MetadataImage {
-    /// Of the last ``ClockAcceptance``, in milliseconds since 1970.
+    /// The time in the last ``ClockAcceptance``, in milliseconds since 1970.
     package var acceptedClockTime: Int64? {
         brokerConfigs[ClockAcceptance.key.name].flatMap { Int64($0) }
             .map { min(max(0, $0), 1 << 40) * 1_000 }

@@ -1,6 +1,8 @@
 /// A topic's configuration, on one node or by the cluster's settings alone.
 extension MetadataImage {
-    /// What a node's replicas of the topic go by; its own values delete nothing for the cluster.
+    /// The configuration of a topic's replicas on one node.
+    ///
+    /// The node's own values never cause a deletion for the whole cluster.
     package func configuration(
         of topic: Topic,
         on node: Int32,
@@ -28,7 +30,7 @@ extension MetadataImage {
         clusterLookup(topic.configs, staticBroker: staticBroker).effective
     }
 
-    /// The value that a majority of the nodes goes by; `nil` below the key's feature level.
+    /// The value that a majority of the nodes uses; `nil` below the key's feature level.
     package func clusterValue(of key: RetentionDefault) -> String? {
         guard featureLevel >= key.level else { return nil }
         let agreed = policies.cluster.retention[key] ?? key.builtIn

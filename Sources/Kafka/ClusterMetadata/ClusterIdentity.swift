@@ -16,7 +16,7 @@ extension MetadataImage {
     /// `nil` below feature level 3.
     package var clusterUUID: KafkaUUID? { identity?.uuid }
 
-    /// The id that clients see of the cluster with this name.
+    /// The cluster id that clients see, given the cluster's configured name.
     package func clusterID(named name: String) -> String {
         guard let identity, identity.isShownToClients else { return name }
         return "\(identity.uuid)"

@@ -8,10 +8,10 @@ package enum Protection: UInt8, CaseIterable, Sendable {
     case noTopicDeletion = 3
 }
 
-/// Who is allowed something without an ACL.
+/// The principals and resources that need no ACL.
 package struct AclExemptions: Equatable, Sendable {
     package var superUsers: Set<Principal> = []
-    /// Opens a resource to everyone while no ACL of anybody matches it.
+    /// Opens a resource to everyone while no ACL matches it.
     package var allowsEveryone = false
 
     package init() {}
@@ -35,7 +35,7 @@ package struct ClusterPolicy: Equatable, Sendable {
 /// What the settings of one node say about the cluster's policy.
 package struct NodePolicy: Equatable, Sendable {
     package var wanted = ClusterPolicy()
-    /// Turned off explicitly: a setting that is merely absent may have been forgotten.
+    /// Protections that are turned off explicitly; an absent setting may just have been forgotten.
     package var waived: Set<Protection> = []
 
     package init() {}
@@ -45,12 +45,12 @@ package struct NodePolicy: Equatable, Sendable {
     }
 }
 
-/// The cluster's policy, and the nodes' own, from which it follows.
+/// The cluster's policy, and the nodes' policies from which it is derived.
 package struct PolicyState: Equatable, Sendable {
     package private(set) var cluster = ClusterPolicy()
     private var nodes: [Int32: NodePolicy] = [:]
 
-    /// A node without any such setting declares nothing.
+    /// A node without any policy setting has the empty policy.
     package subscript(node id: Int32) -> NodePolicy { nodes[id] ?? NodePolicy() }
 
     /// Whether the cluster or any of its nodes makes this principal a super user.
@@ -60,7 +60,7 @@ package struct PolicyState: Equatable, Sendable {
         }
     }
 
-    /// What a snapshot holds.
+    /// The records for a snapshot.
     var records: [PolicyRecord] {
         nodes.keys.sorted().map { .node($0, self[node: $0]) }
             + (cluster == ClusterPolicy() ? [] : [.cluster(cluster)])
@@ -73,11 +73,11 @@ package struct PolicyState: Equatable, Sendable {
         }
     }
 
-    /// The policy that the nodes' settings call for.
+    /// The policy that results from the nodes' settings.
     ///
-    /// A majority turns a protection on and changes the exemptions, so one node can neither open the
-    /// cluster nor lock its clients out. Only all nodes together turn a protection off. A default of
-    /// retention stays until a majority sets another.
+    /// A majority turns a protection on and changes the exemptions, so one node can neither open
+    /// the cluster nor lock its clients out. Only all nodes together turn a protection off. A
+    /// retention default stays until a majority sets another.
     fileprivate func due(among nodeCount: Int) -> ClusterPolicy {
         func majority(_ holds: (ClusterPolicy) -> Bool) -> Bool {
             nodes.values.count { holds($0.wanted) } > nodeCount / 2
@@ -108,7 +108,7 @@ package struct PolicyState: Equatable, Sendable {
 }
 
 extension MetadataImage {
-    /// `nil` while the feature level allows no policy, and each node goes by its own settings.
+    /// `nil` while the feature level allows no policy, and each node uses its own settings.
     var retentionDefaults: [RetentionDefault: String]? {
         featureLevel >= .level3 ? policies.cluster.retention : nil
     }

@@ -1,11 +1,11 @@
 import Bytes
 
-/// The recovery point that a cluster was restored from, and how far that has come.
+/// The recovery point that a cluster was restored from, and the progress of the restore.
 package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
     package enum Stage: UInt8, Sendable, Comparable, BinaryCodable {
         /// Configurations and topics are being committed; clients cannot change them.
         case metadata
-        /// The leaders of the restored partitions commit what the point has for them.
+        /// The leaders of the restored partitions commit their state from the recovery point.
         case partitions
         /// Nothing depends on the point any more.
         case done
@@ -14,12 +14,12 @@ package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
     }
 
     package let point: String
-    /// The terms of restored partitions start above this one.
+    /// The terms of restored partitions start above this epoch.
     package let epoch: Int32
     /// Lower producer ids are those of earlier clusters.
     package let firstProducerID: Int64
     package internal(set) var stage = Stage.metadata
-    /// The Raft groups below this one are restored partitions, but for the metadata's own.
+    /// The Raft groups below this id are restored partitions, except for the metadata group.
     package internal(set) var endGroupID: UInt64 = 1
 
     package init(point: String, epoch: Int32, firstProducerID: Int64) {

@@ -76,7 +76,7 @@ package struct ConfigurationLookup {
         overrideSource = .group
     }
 
-    /// Every layer that sets the key, the one that counts first; never empty.
+    /// Every layer that sets the key, in order of precedence; never empty.
     package func layers(of key: TopicConfigurationKey) -> [Layer] {
         var layers: [Layer] = []
         visitLayers(of: key) { name, value, source in
@@ -86,7 +86,7 @@ package struct ConfigurationLookup {
         return layers
     }
 
-    /// The value of the layer that counts.
+    /// The value of the layer with the highest precedence.
     func value(of key: TopicConfigurationKey) -> String {
         var found = ""
         visitLayers(of: key) { _, value, _ in
@@ -103,7 +103,7 @@ package struct ConfigurationLookup {
         return effective
     }
 
-    /// The layers that set the key, until `body` has seen enough.
+    /// Visits the layers that set the key, until `body` returns false.
     private func visitLayers(
         of key: TopicConfigurationKey,
         _ body: (_ name: String, _ value: String, ConfigurationSource) -> Bool
@@ -133,7 +133,7 @@ package struct ConfigurationLookup {
         guard let own else {
             return agreed.flatMap { key.keepsAll(with: builtIn, as: $0) ? nil : $0 }
         }
-        // What the leader of a tiered partition deletes is gone for every replica.
+        // The leader of a tiered partition deletes records for all replicas.
         let isTiered = value(of: TopicTiering.enableKey) == "true"
         return isTiered && key.keepsAll(with: agreed ?? builtIn, as: own) ? agreed : own
     }

@@ -1,6 +1,6 @@
 import Security
 
-/// Which of a share group's dead letters have the key and value of their record.
+/// Which of a share group's dead letters contain the key and value of the original record.
 package enum DeadLetterCopies: Comparable, Sendable {
     case none, ofExpiredJobs, all
 
@@ -10,11 +10,12 @@ package enum DeadLetterCopies: Comparable, Sendable {
     }
 }
 
-/// A change of a group's configuration that names its dead-letter topic, or sends more there.
+/// A change of a group's configuration that sets its dead-letter topic, or copies more data there.
 package struct DeadLetterChange: Sendable, Equatable {
     package let topic: String
     package let copies: DeadLetterCopies
-    /// Also if the group had that topic already: this is how another principal takes it over.
+    /// Also true if the topic is unchanged: setting it again is how another principal takes it
+    /// over.
     package let namesTopic: Bool
 
     /// `nil` for any other change.
@@ -39,19 +40,19 @@ package struct DeadLetterChange: Sendable, Equatable {
     }
 }
 
-/// Who made a group's ``DeadLetterChange``s; from ``FeatureLevel/level4`` on.
+/// The principals that made a group's ``DeadLetterChange``s; needs ``FeatureLevel/level4``.
 ///
-/// They are stored as configuration records of the group, under keys that no client can set or
-/// see, so snapshots and recovery points have them. A value is the host, a space and the principal.
+/// They are stored as configuration records of the group, under keys that no client can set or see,
+/// so snapshots and recovery points include them. A value is the host, a space and the principal.
 enum DeadLetterAuthors {
     private static let ofTopic = "errors.deadletterqueue.author.topic"
-    /// Who has turned copies on since the topic was named.
+    /// The key for the principal that turned copies on after the topic was set.
     private static let ofCopies = "errors.deadletterqueue.author.copies"
     static let keys = [ofTopic, ofCopies]
-    /// A longer one stays unknown, since a snapshot of the metadata is one batch.
+    /// A longer value is not stored, since a snapshot of the metadata must fit in one batch.
     private static let maxValueBytes = 512
 
-    /// The records that keep the authors in step with the changes, which lead to `configs`.
+    /// The records that update the authors for `changes`, which result in `configs`.
     static func records(
         of group: String,
         after changes: [(key: String, change: MetadataController.ConfigChange)],
@@ -97,9 +98,9 @@ enum DeadLetterAuthors {
 }
 
 extension MetadataImage {
-    /// Who named the group's dead-letter topic, and who has turned copies on since.
+    /// The clients that set the group's dead-letter topic and that turned copies on afterwards.
     ///
-    /// `nil` if that is not known: the topic was named below feature level 4, or by a link.
+    /// `nil` if they are unknown: the topic was set below feature level 4, or by a link.
     package func deadLetterAuthors(of group: String) -> [ClientIdentity]? {
         entityConfigs.deadLetterAuthors[group].flatMap(DeadLetterAuthors.clients)
     }

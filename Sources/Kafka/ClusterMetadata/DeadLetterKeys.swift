@@ -14,7 +14,7 @@ package enum DeadLetterKeys {
         "dlq.",
         "What the name of a dead-letter topic must begin with."
     )
-    /// Those of KIP-1191.
+    /// The keys of KIP-1191.
     static let all = [autoCreate, prefix]
 
     package static let requireReadName = "errors.deadletterqueue.require.read.enable"

@@ -1,28 +1,31 @@
 import KafkaProtocol
 import Platform
 
-/// Decisions of a leader ahead of their commits: as many as come, none waiting for another.
+/// Lets a leader make decisions without waiting for earlier decisions to commit.
 ///
-/// Holds two images. `committed` is what the log's applied records made; readers see it. `decided`
-/// has the records under way on top, and is what the next decision is made on. A leader appends
-/// nothing to the metadata's log but these records, in this order, so that what is applied in its
-/// term is what was decided first.
+/// It holds two images. `committed` has the applied records of the log, and is what readers see.
+/// `decided` also has the uncommitted records, and is the basis of the next decision. A leader
+/// appends only these records to the metadata log, in this order, so the records applied in its
+/// term are a prefix of the decided ones.
 ///
-///     following --begin--> leading --end--> following (all under way is lost or unknown)
+///     following --begin--> leading --end--> following (uncommitted records: lost or unknown)
 ///     leading: decide appends, replay of a committed record settles, withdraw takes back
 ///
-/// Positions count records since the term began; a decision is settled once so many are applied.
+/// Positions count records since the term began; a decision is settled once its position is
+/// applied.
 package struct DecisionPipeline: Sendable {
-    /// Where a decision stands among those of a term.
+    /// The position of a decision within its term.
     package struct Ticket: Sendable, Equatable {
         package let term: UInt64
-        /// Records applied in the term once the decision, and all it was made on, is committed.
+        /// The number of records applied in the term once this decision and all earlier ones are
+        /// committed.
         package let position: UInt64
     }
 
-    /// A decision that counts once its ticket is settled.
+    /// A decision that takes effect once its ticket is settled.
     ///
-    /// One without records waits too: it may rest on records that come to nothing.
+    /// A decision without records waits too, because it may depend on records that are never
+    /// committed.
     package struct Pending<Value> {
         package let ticket: Ticket
         package let records: [MetadataRecord]
@@ -34,7 +37,7 @@ package struct DecisionPipeline: Sendable {
     package enum State: Sendable, Equatable {
         case waiting
         case committed
-        /// Leadership was lost first: the outcome is not known here.
+        /// Leadership was lost before the commit, so the outcome is unknown.
         case lost
     }
 
@@ -43,7 +46,7 @@ package struct DecisionPipeline: Sendable {
     private var term: UInt64?
     private var decidedPosition: UInt64 = 0
     private var appliedPosition: UInt64 = 0
-    /// At most so many records are under way.
+    /// The maximum number of uncommitted records.
     private let limit: Int
 
     package init(
@@ -60,10 +63,10 @@ package struct DecisionPipeline: Sendable {
     package var isLeading: Bool { term != nil }
     package var recordsUnderWay: Int { Int(decidedPosition - appliedPosition) }
 
-    /// Leads from now on.
+    /// Starts leading.
     ///
-    /// A precondition: an entry of this term is applied, so that all of earlier leaders is in
-    /// `committed`.
+    /// An entry of this term must be applied, so that `committed` has all records of earlier
+    /// leaders.
     package mutating func begin(term: UInt64) {
         self.term = term
         decidedPosition = 0
@@ -71,14 +74,15 @@ package struct DecisionPipeline: Sendable {
         controller.reset(to: committed)
     }
 
-    /// Leads no longer: what is under way may be committed or not, and is decided on no more.
+    /// Stops leading and forgets the uncommitted decisions, which may or may not be committed
+    /// later.
     package mutating func end() {
         if decidedPosition > appliedPosition { CoverageMark.decisionsForgotten.hit() }
         term = nil
         controller.reset(to: committed)
     }
 
-    /// A snapshot of another leader takes the place of everything.
+    /// Replaces all state with a snapshot from another leader.
     package mutating func restore(_ image: MetadataImage) {
         precondition(term == nil, "a leader of term \(term ?? 0) was given a snapshot")
         CoverageMark.metadataRestored.hit()
@@ -86,12 +90,11 @@ package struct DecisionPipeline: Sendable {
         controller.reset(to: image)
     }
 
-    /// Decides on top of everything decided before.
+    /// Makes a decision on top of all earlier decisions.
     ///
-    /// The records are to be appended to the log in the order of decisions, before the next
-    /// decision is made, or to be withdrawn.
+    /// Before the next decision, the caller must append the records to the log or withdraw them.
     ///
-    /// - Throws: When this node does not lead, or has too much under way.
+    /// - Throws: If this node does not lead, or has too many uncommitted records.
     package mutating func decide<Value>(
         _ decide: (inout MetadataController) throws(MetadataError) -> Decision<Value>
     ) throws(MetadataError) -> Pending<Value> {
@@ -125,7 +128,7 @@ package struct DecisionPipeline: Sendable {
         )
     }
 
-    /// Takes back the decision made last: the log did not take its records.
+    /// Withdraws the last decision, because the log refused its records.
     package mutating func withdraw<Value>(_ pending: Pending<Value>) {
         guard pending.ticket.term == term else { return }
         precondition(
@@ -140,7 +143,7 @@ package struct DecisionPipeline: Sendable {
         decidedPosition = pending.positionBefore
     }
 
-    /// A batch of committed records.
+    /// Applies a batch of committed records.
     package mutating func replay(_ records: [MetadataRecord]) {
         for record in records { committed.replay(record) }
         guard term != nil else { return controller.reset(to: committed) }
@@ -149,7 +152,7 @@ package struct DecisionPipeline: Sendable {
             appliedPosition <= decidedPosition,
             "applied \(appliedPosition) records of a term in which \(decidedPosition) were decided"
         )
-        // Equal now; the one built while records were under way shares less.
+        // The images are equal now, but the decided one shares less memory with published images.
         if appliedPosition == decidedPosition { controller.reset(to: committed) }
     }
 

@@ -35,7 +35,7 @@ package enum DynamicSetting: String, CaseIterable, Sendable {
         )
     }
 
-    /// Refuses dynamic values that let nobody connect, not even to take them back.
+    /// Refuses dynamic values that would block all connections, even one to revert them.
     static func checkReachable(with configs: [String: String]) throws(MetadataError) {
         guard configs[maxConnectionsPerAddress.rawValue] == "0" else { return }
         let limits = configs[addressLimits.rawValue].flatMap(ConfigurationValueType.limitsByAddress)
@@ -54,12 +54,12 @@ extension MetadataImage {
         text(of: setting, on: broker).flatMap { Int($0) }
     }
 
-    /// The same for a setting that is true or false.
+    /// Like ``number(of:on:)``, for a Boolean setting.
     package func flag(of setting: DynamicSetting, on broker: Int32) -> Bool? {
         text(of: setting, on: broker).flatMap { Bool($0) }
     }
 
-    /// The same for ``DynamicSetting/addressLimits``.
+    /// Like ``number(of:on:)``, for ``DynamicSetting/addressLimits``.
     package func addressLimits(on broker: Int32) -> [String: Int]? {
         text(of: .addressLimits, on: broker).flatMap(ConfigurationValueType.limitsByAddress)
     }

@@ -22,14 +22,13 @@ package struct TopicCompaction: Sendable, Equatable {
     package var alsoDeletes: Bool
 }
 
-/// The limits by which one node trims its replicas that do not lead; -1: no limit.
+/// The limits by which one node trims its follower replicas; -1 means no limit.
 package struct OwnRetention: Sendable, Equatable {
     package let milliseconds: Int64
     package let bytes: Int64
 }
 
-/// What applies to a topic once overrides, the broker's settings and the defaults are laid over
-/// one another.
+/// A topic's configuration after merging its overrides, the broker's settings and the defaults.
 package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var retentionMilliseconds: Int64
     package var retentionBytes: Int64
@@ -53,9 +52,9 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var schemaValidation: SchemaValidation?
     /// Only the schema registry appends.
     package var holdsSchemas = false
-    /// `nil` unless the topic is, or was, a link's; no key sets it.
+    /// `nil` unless the topic is or was a mirror; not set by a configuration key.
     package var mirror: MirrorConfiguration?
-    /// No key sets it.
+    /// Not set by a configuration key.
     package var undo = UndoConfiguration()
 
     /// Whether records are acknowledged from memory; a mirror's are not, since positions rely on them.
@@ -127,7 +126,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
         segmentMilliseconds = min(segmentMilliseconds, compaction?.maxLagMilliseconds ?? .max)
     }
 
-    /// Looked up once: a topic's configuration is worked out whenever one of its keys changes.
+    /// The keys are looked up once, because a topic's configuration is recomputed on every change.
     private enum Keys {
         static let cleanupPolicy = key("cleanup.policy")
         static let minDirtyRatio = key("min.cleanable.dirty.ratio")

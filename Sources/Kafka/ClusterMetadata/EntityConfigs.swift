@@ -7,7 +7,7 @@ package enum ConfigEntity: Sendable, Hashable {
     /// Needs ``FeatureLevel/level3``.
     case clientMetrics(String)
 
-    /// Why it can have no configuration at this level, if so.
+    /// The error for configuring this entity at `level`; `nil` if that is allowed.
     package func refusal(at level: FeatureLevel) -> MetadataError? {
         let needed: FeatureLevel = if case .clientMetrics = self { .level3 } else { .level2 }
         guard level < needed else { return nil }
@@ -32,7 +32,7 @@ struct EntityConfigs: Sendable {
     /// That level stores the values of a cluster's only broker as defaults, so such a value may have
     /// been given under either name, and can be read and deleted under both.
     private(set) var initialLevelKeys: Set<String> = []
-    /// No entry is empty, here and below.
+    /// This map and the following ones have no empty entries.
     private(set) var brokers: [Int32: [String: String]] = [:]
     private(set) var groups = PersistentMap<String, [String: String]>()
     /// By group; see ``DeadLetterAuthors``.

@@ -4,9 +4,10 @@
 /// topic of that name begins above its floor. A floor may be too high, which does no harm.
 struct EpochFloors: Sendable {
     static let capacity = 1_024
-    /// For elections that clients have seen, but the metadata had not when the topic was deleted.
+    /// A margin for elections that clients had seen, but the metadata had not, when the topic was
+    /// deleted.
     private static let margin: Int32 = 16
-    /// Leaves half of all epochs to elections.
+    /// Leaves half of the epoch range for elections.
     private static let limit: Int32 = 1 << 30
 
     private var named: [String: Int32] = [:]

@@ -13,13 +13,13 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable {
 
     private init(known: Int16) { rawValue = known }
 
-    /// What release 0.1.0 reads.
+    /// The formats that release 0.1.0 reads.
     package static let initial = FeatureLevel(known: 1)
     /// The first level that the metadata records.
     package static let level2 = FeatureLevel(known: 2)
-    /// What release 0.3.0 adds.
+    /// The formats that release 0.3.0 adds.
     package static let level3 = FeatureLevel(known: 3)
-    /// What release 0.4.0 adds.
+    /// The formats that release 0.4.0 adds.
     package static let level4 = FeatureLevel(known: 4)
 
     /// The highest level this release reads.

@@ -1,6 +1,6 @@
 import ServerDefaults
 
-/// What is set for one consumer group, in milliseconds; `nil` leaves the node's setting in force.
+/// The overrides of one consumer group, in milliseconds; `nil` leaves the node's setting in force.
 package struct GroupConfiguration: Sendable, Equatable {
     package var sessionTimeout: Int32?
     package var heartbeatInterval: Int32?
@@ -48,12 +48,13 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
     package var ordersByKey: Bool
     package var deadLetterTopic: String?
     package var copiesDeadLetters: Bool
-    /// The same for a record that retention is about to remove: unless copies are turned off by name.
+    /// Whether a record that retention is about to remove is copied; true unless explicitly turned
+    /// off.
     package var copiesExpiredJobs: Bool
     /// How long beyond a topic's retention its log is kept for the group's unsettled records.
     package var retentionExtensionMs: Int64
 
-    /// Whether retention and compaction wait for the group; one with Kafka's defaults holds nothing.
+    /// Whether retention and compaction wait for the group; false with Kafka's defaults.
     package var usesQueueSettings: Bool {
         deadLetterTopic != nil || deliveryDelayMs > 0 || deliveryTimeHeader != nil
             || retryBackoffMs > 0 || ordersByKey
@@ -82,13 +83,13 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
     }
 }
 
-/// What is in force for the membership of a share group.
+/// The effective membership settings of a share group.
 package struct ShareMembershipConfiguration: Sendable, Equatable {
     package var timers: GroupTimers
     package var maxSize: Int
 }
 
-/// What is in force for a streams group.
+/// The effective settings of a streams group.
 package struct StreamsGroupConfiguration: Sendable, Equatable {
     /// The name of the only task assignor.
     package static let assignor = "sticky"
@@ -168,7 +169,7 @@ extension MetadataImage {
 }
 
 extension ConfigurationLookup {
-    /// `nil` if it is empty.
+    /// `nil` if the value is empty.
     fileprivate func text(_ key: GroupConfigurationKey) -> String? {
         let text = value(of: key.definition)
         return text.isEmpty ? nil : text

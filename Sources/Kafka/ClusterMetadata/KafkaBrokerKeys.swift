@@ -1,7 +1,7 @@
 /// Kafka's dynamic broker keys for which this broker has no setting.
 ///
-/// Tools send them together with keys that matter, and a resource changes whole or not at all. So a
-/// key that only tunes Kafka is stored; one that would limit something is taken only as "no limit".
+/// Tools send them together with keys that matter, and a resource changes atomically. So a key that
+/// only tunes Kafka is stored, and a key that sets a limit is accepted only as "no limit".
 enum KafkaBrokerKeys {
     private static let positive = ConfigurationValueType.int(1...Int64(Int32.max))
     private static let natural = ConfigurationValueType.int(0...Int64(Int32.max))

@@ -1,10 +1,10 @@
 import KafkaProtocol
 
-/// Which leaderships to hand over so that every broker leads its share.
+/// Chooses leadership transfers so that every broker leads its share of the partitions.
 ///
-/// A partition goes to its preferred leader, and these are spread evenly when partitions are
-/// placed. Where that one cannot lead, its replicas share the partitions by number. A move of the
-/// first kind is never taken back by one of the second, so the rounds come to an end.
+/// A partition goes to its preferred leader; placement spreads those evenly. If the preferred
+/// leader cannot lead, the other replicas balance their leader counts. Balancing by count never
+/// reverses a move to a preferred leader, so the rounds terminate.
 package struct LeaderBalance {
     package struct Transfer: Sendable, Equatable {
         package let partition: TopicPartition
@@ -24,11 +24,14 @@ package struct LeaderBalance {
 
     private let partitions: [Led]
     private var counts: [Int32: Int] = [:]
-    /// Whether every partition that is led is led by its preferred replica, so that nothing can be
-    /// wanted before a broker comes or goes or a partition is not `isSettled`.
+    /// Whether every partition that has a leader is led by its preferred replica.
+    ///
+    /// If so, no transfer is needed until a broker joins or leaves, or a partition is not
+    /// `isSettled`.
     package private(set) var isSettled = true
 
-    /// `full` are the brokers whose disks have no room: they lead nothing that another can.
+    /// `full` are the brokers without free disk space; they lead only partitions that no other
+    /// broker can.
     package init(_ image: MetadataImage, full: Set<Int32> = []) {
         let usable = Set(image.brokers.filter { $0.isUsable && !$0.isDraining }.map(\.id))
             .subtracting(full)
@@ -77,10 +80,10 @@ package struct LeaderBalance {
             && !assignment.rejoining.contains(replica) && !assignment.adding.contains(replica)
     }
 
-    /// The handovers of this round, at most `limit`; none when leadership is even.
+    /// The transfers of this round, at most `limit`; none if leadership is balanced.
     package consuming func transfers(limit: Int) -> [Transfer] {
         var transfers: [Transfer] = []
-        // From brokers that stop or are full, before anything else.
+        // Transfers from stopping or full brokers come first.
         for urgent in [true, false] {
             for partition in partitions where transfers.count < limit {
                 let mustLeave = !partition.eligible.contains(partition.leader)

@@ -1,11 +1,11 @@
 import KafkaWire
 
-/// What the metadata becomes when the survivors of a lost majority go on by themselves.
+/// Rewrites the metadata so that the survivors of a lost majority can continue.
 extension MetadataImage {
-    /// More producer ids, broker epochs and Raft groups than lost records can have given out.
+    /// More producer ids, broker epochs and Raft groups than the lost records can have allocated.
     private static let counterMargin: Int64 = 1 << 32
 
-    /// How often the metadata has gone on without records that may have been committed.
+    /// The number of recoveries, each of which may have lost committed records.
     var recoveryCount: Int64 { nextBrokerEpoch / Self.counterMargin }
 
     /// Without users, ACLs and quotas, for a file that leaves the data directory.
@@ -78,7 +78,8 @@ extension MetadataImage.Partition {
             let others = assignment.target.filter { $0 != source && survivors.contains($0) }
             new = ReplicaAssignment(replicas: [source]).retargeted([source] + others)
         } else {
-            // As after lost disks: no node starts it, not even a new one under one of these ids.
+            // As after lost disks, no node starts the partition, not even a new node with one of
+            // these ids.
             new = ReplicaAssignment(replicas: replicas, renewing: replicas)
         }
         new.revision = assignment.revision &+ 1

@@ -13,14 +13,14 @@ package struct BrokerEndpoint: Sendable, Equatable, CustomStringConvertible {
     package var description: String { "\(host):\(port)" }
 }
 
-/// What a node says of itself when it joins.
+/// The description that a node gives of itself when it registers.
 package struct BrokerRegistration: Sendable, Equatable {
     package var id: Int32
-    /// The data directory; written into it when it was made, so a wiped disk has another one.
+    /// The id written into the data directory when it was created, so a wiped disk has a new one.
     package var directoryID: KafkaUUID
-    /// The run of the process.
+    /// Identifies this run of the process.
     package var incarnation: KafkaUUID
-    /// Of the listener PLAINTEXT; port 0 if there is none.
+    /// The address of the listener PLAINTEXT; port 0 if there is none.
     package var kafka: BrokerEndpoint
     package var raft: BrokerEndpoint
     package var rack: String?
@@ -45,16 +45,16 @@ package struct BrokerRegistration: Sendable, Equatable {
 extension MetadataImage {
     package struct Broker: Sendable, Equatable {
         package let registration: BrokerRegistration
-        /// Rises with every registration in the cluster; 0 of a broker that never registered in
-        /// one.
+        /// Increases with every registration in the cluster; 0 for a broker that never registered.
         package let epoch: Int64
-        /// Set while the metadata's leader does not hear the node.
+        /// Set while the metadata leader receives no heartbeats from the node.
         package internal(set) var isFenced = false
-        /// Set from the moment it says that it will stop until it registers again.
+        /// Set from when the broker announces a stop until it registers again.
         package internal(set) var isStopping = false
-        /// Set when an operator has given its data directory up, until another one registers.
+        /// Set from when an operator declares the data directory lost until another directory
+        /// registers.
         package internal(set) var mayBeReplaced = false
-        /// Outlasts its registrations.
+        /// Kept across registrations.
         package internal(set) var status = BrokerStatus.active
         var registeredListeners: [BrokerListener]?
 
@@ -63,15 +63,15 @@ extension MetadataImage {
         package var port: UInt16 { registration.kafka.port }
         package var rack: String? { registration.rack }
 
-        /// Whether it can be given work.
+        /// Whether the broker can take on replicas and leaderships.
         package var isUsable: Bool { !isFenced && !isStopping }
         package var isDraining: Bool { status != .active }
     }
 
-    /// How much a broker has to carry.
+    /// The numbers of partitions that are assigned to a broker.
     package struct BrokerLoad: Sendable, Equatable {
         package internal(set) var replicas = 0
-        /// Partitions it is the preferred leader of.
+        /// The number of partitions whose preferred leader is this broker.
         package internal(set) var preferred = 0
     }
 }

@@ -1,44 +1,45 @@
 import KafkaProtocol
 import KafkaWire
 
-/// What differs between two images: all a node has to react to.
+/// The differences between two images, which are all that a node must react to.
 ///
-/// Costs as much as what changed where one image came from the other by replay, since what they
-/// share is passed over; between strangers, as after a snapshot, it costs a look at everything.
-/// Lists are in the order of topics and partitions, whatever the order of the records.
+/// If one image was replayed from the other, the cost is proportional to the changes, since shared
+/// nodes are skipped. For unrelated images, as after a snapshot, everything is compared. Lists are
+/// sorted by topic and partition, whatever the order of the records.
 package struct MetadataDelta: Sendable {
     package struct PartitionChange: Sendable {
         package let id: TopicPartition
         package let topicID: KafkaUUID
         let directory: TopicPartition
-        /// `nil` when it has been made.
+        /// `nil` if the partition was created.
         package let old: MetadataImage.Partition?
-        /// `nil` when it is gone.
+        /// `nil` if the partition was removed.
         package let new: MetadataImage.Partition?
     }
 
-    /// As clients see it, like ``deletedTopics``: also those that an undo has brought back.
+    /// The topics that clients see as new, including those restored by an undo; likewise
+    /// ``deletedTopics``.
     package private(set) var createdTopics: [MetadataImage.Topic] = []
     package private(set) var deletedTopics: [MetadataImage.Topic] = []
-    /// Gone for good, whether they were kept before or not.
+    /// Permanently removed, whether they were kept before or not.
     package private(set) var removedTopics: [MetadataImage.Topic] = []
-    /// Deleted and kept, or brought back; their replicas stay.
+    /// Deleted and kept, or restored by an undo; their replicas stay.
     package private(set) var renamedTopics: [(old: MetadataImage.Topic, new: MetadataImage.Topic)] =
         []
     package private(set) var actsChanged = false
-    /// Topics whose configuration differs; of new ones, those that have any.
+    /// Topics whose configuration differs, and new topics that have overrides.
     package private(set) var reconfiguredTopics: [MetadataImage.Topic] = []
     package private(set) var partitions: [PartitionChange] = []
-    /// Brokers as they are now, new ones among them.
+    /// The new and changed brokers, in their new state.
     package private(set) var brokers: [MetadataImage.Broker] = []
     package private(set) var removedBrokers: [MetadataImage.Broker] = []
-    /// The defaults of all brokers, or the values of one.
+    /// Whether the defaults of all brokers, or the values of one broker, changed.
     package private(set) var brokerConfigsChanged = false
-    /// A link, or the state of a topic of one.
+    /// Whether a link, or the state of one of its topics, changed.
     package private(set) var linksChanged = false
 
-    /// Those of the removed topics of which no deletion is recorded: a snapshot lacks them, or a link
-    /// has moved them aside.
+    /// The removed topics without a recorded deletion: a snapshot lacks them, or a link has moved
+    /// them aside.
     package private(set) var vanishedTopics: Set<KafkaUUID> = []
 
     /// For a `new` that was not replayed from `old`.
@@ -48,7 +49,8 @@ package struct MetadataDelta: Sendable {
     }
 
     package init(from old: MetadataImage, to new: MetadataImage) {
-        // By id: a topic made again under its old name is another one.
+        // Compared by id, because a topic that is recreated under its old name is a different
+        // topic.
         new.topicNames.forEachDifference(from: old.topicNames) { id, before, after in
             guard before != after else { return }
             if before != nil, let topic = old.topic(id) { deletedTopics.append(topic) }
@@ -58,7 +60,7 @@ package struct MetadataDelta: Sendable {
         new.topics.forEachDifference(from: old.topics) { topics.append(($1, $2, $0)) }
         topics.sort { $0.name < $1.name }
         for (before, after, _) in topics {
-            // What goes comes before what is made under the same name.
+            // A removal comes before a creation under the same name.
             if let before, new.storedNames[before.id] == nil { remove(before) }
             guard let after else { continue }
             if let earlier = old.storedTopic(after.id) {
@@ -75,7 +77,7 @@ package struct MetadataDelta: Sendable {
             || old.clusterValues != new.clusterValues
         compareLinks(old, new)
         compareActs(old, new)
-        // By the new topic, as one delta may span the rejoin too.
+        // Checks the new topic, because one delta may span the rejoin too.
         for gone in removedTopics {
             let successor = new.topic(gone.name).flatMap { new.links.mirror(of: $0.id) }
             guard successor?.wasPrimary == true, !new.removedTopics.contains(gone.id) else {
@@ -171,9 +173,9 @@ package struct MetadataDelta: Sendable {
             && !brokerConfigsChanged && !linksChanged && !actsChanged
     }
 
-    // MARK: To one broker
+    // MARK: Changes for one broker
 
-    /// A partition that has come to a broker, or left it.
+    /// A partition whose replica on a broker was added, removed or reassigned.
     package struct Placement: Sendable {
         package let id: TopicPartition
         package let topicID: KafkaUUID
@@ -186,7 +188,7 @@ package struct MetadataDelta: Sendable {
         }
     }
 
-    /// Partitions the broker has to begin with.
+    /// The partitions for which the broker must start a replica.
     package func placed(on broker: Int32) -> [Placement] {
         partitions.compactMap { change in
             guard let new = change.new, new.assignment.isHosted(on: broker),
@@ -196,7 +198,7 @@ package struct MetadataDelta: Sendable {
         }
     }
 
-    /// Partitions the broker has no part in any more: their files go.
+    /// The partitions that the broker has stopped hosting; it deletes their files.
     package func removed(from broker: Int32) -> [Placement] {
         partitions.compactMap { change in
             guard let old = change.old, old.assignment.isHosted(on: broker),
@@ -206,7 +208,7 @@ package struct MetadataDelta: Sendable {
         }
     }
 
-    /// Partitions on the broker whose members are to change, or no longer: for their leaders.
+    /// The hosted partitions whose assignment has changed, for their leaders to act on.
     package func reassigned(on broker: Int32) -> [Placement] {
         partitions.compactMap { change in
             guard let old = change.old, let new = change.new, old.assignment != new.assignment,

@@ -1,9 +1,9 @@
 import Bytes
 
-/// The fields of records, commands and answers.
+/// The fields of records, commands and responses.
 ///
-/// Integers have the most significant byte first; a text is a u16 length and UTF-8, the length
-/// 0xffff standing for none; a list is a u32 count and its elements; a flag is a byte, 0 or 1.
+/// Integers are big-endian; a text is a u16 length and UTF-8, with the length 0xffff for none; a
+/// list is a u32 count and its elements; a flag is a byte, 0 or 1.
 extension ByteWriter {
     /// Writes a text, cut to what its length field can say.
     ///

@@ -1,15 +1,15 @@
 import KafkaProtocol
 import KafkaWire
 
-/// The cluster's metadata as of some committed record: an immutable value to read from.
+/// An immutable view of the cluster's metadata as of some committed record.
 ///
-/// Copies share what they have in common, so that to keep or publish one costs nothing, and a
-/// record costs as much as what it changes.
+/// Copies share their common parts, so keeping or publishing an image is free, and the cost of a
+/// record is proportional to what it changes.
 package struct MetadataImage: Sendable {
     package struct Topic: Sendable {
         package let id: KafkaUUID
         package fileprivate(set) var name: String
-        /// Its partitions' directories begin with this; it never changes, unlike the name.
+        /// The prefix of the partitions' directory names; unlike the name, it never changes.
         package let directoryName: String
         /// In the order of their index, without gaps.
         package internal(set) var partitions = PartitionList()
@@ -22,7 +22,7 @@ package struct MetadataImage: Sendable {
         /// A mirror of a link that is not promoted yet: clients cannot write to it.
         package fileprivate(set) var isReadOnly = false
 
-        /// It exists only for an ``UndoAct``, under a name that no client can use.
+        /// Whether the topic exists only for an ``UndoAct``, under a name that no client can use.
         package var isKept: Bool { MetadataImage.isKept(name) }
 
         init(
@@ -50,19 +50,19 @@ package struct MetadataImage: Sendable {
         package let isReadOnly: Bool
     }
 
-    /// With the kept topics, like ``storedNames`` and ``groups``.
+    /// Includes the kept topics, like ``storedNames`` and ``groups``.
     private(set) var topics = PersistentMap<String, Topic>()
     private(set) var storedNames = PersistentMap<KafkaUUID, String>()
-    /// Those that clients see.
+    /// The names of the topics that clients see.
     package private(set) var topicNames = PersistentMap<KafkaUUID, String>()
     private var directories = PersistentMap<String, KafkaUUID>()
     /// The deleted topics that are kept, by their last name.
     private(set) var keptByName = PersistentMap<String, [KafkaUUID]>()
-    /// By the id of a compaction's copy, the topic that it follows.
+    /// Maps the id of an uncompacted copy to the id of the topic that it follows.
     private(set) var copySources = PersistentMap<KafkaUUID, KafkaUUID>()
     package private(set) var undo = UndoState()
     package private(set) var groups = PersistentMap<UInt64, PartitionPlace>()
-    /// Names with a dot or an underscore, by what Kafka's metrics make of them.
+    /// The names with a dot or an underscore, keyed by their form in Kafka's metrics.
     private var foldedNames = PersistentMap<String, String>()
     private(set) var epochFloors = EpochFloors()
     /// Sorted by id.
@@ -74,16 +74,18 @@ package struct MetadataImage: Sendable {
     var security = SecurityState()
     package internal(set) var policies = PolicyState()
     package private(set) var links = LinkState()
-    /// The lowest producer id not given out.
+    /// The lowest unallocated producer id.
     package private(set) var nextProducerID: Int64 = 0
     /// The lowest group id never used; 0 is the metadata group itself.
     package private(set) var nextGroupID: UInt64 = 1
     /// Also rises with each removed node, so it orders the cluster's member lists.
     package internal(set) var nextBrokerEpoch: Int64 = 1
-    /// With those of kept topics.
+    /// Includes the partitions of kept topics.
     package private(set) var partitionCount = 0
-    /// Ids of the topics removed last, so that a request that comes late does not bring one back,
-    /// and a node that was down knows which directories it may delete.
+    /// The ids of the most recently removed topics.
+    ///
+    /// They keep a delayed request from recreating a topic, and show a node that was down which
+    /// directories it may delete.
     package private(set) var removedTopics: [KafkaUUID] = []
     /// `nil` below feature level 3.
     package private(set) var identity: ClusterIdentity?
@@ -107,7 +109,7 @@ package struct MetadataImage: Sendable {
 
     package func topic(_ id: KafkaUUID) -> Topic? { topicNames[id].flatMap { topics[$0] } }
 
-    /// Also finds kept topics: for what keeps data safe, never for a client.
+    /// Also finds kept topics; for code that preserves data, never for a client.
     package func storedTopic(_ name: String) -> Topic? { topics[name] }
 
     package func storedTopic(_ id: KafkaUUID) -> Topic? { storedNames[id].flatMap { topics[$0] } }
@@ -116,7 +118,7 @@ package struct MetadataImage: Sendable {
         directories[name].flatMap { storedTopic($0) }
     }
 
-    /// Sorted by name, with the kept ones.
+    /// All topics, including the kept ones, sorted by name.
     package var storedTopics: [Topic] { topics.values.sorted { $0.name < $1.name } }
 
     /// The name of a topic while it is kept.
@@ -124,8 +126,7 @@ package struct MetadataImage: Sendable {
 
     package static func isKept(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "~") }
 
-    /// The group of a partition, and whether its topic is the broker's own: what is asked for every
-    /// batch, and so without a copy of the partition.
+    /// Looks up what every produced batch needs, without copying the partition.
     package func group(of topic: String, _ index: Int32) -> PartitionGroup? {
         guard let topic = self.topic(topic), topic.partitions.indices.contains(Int(index)) else {
             return nil
@@ -147,7 +148,7 @@ package struct MetadataImage: Sendable {
     /// Sorted by name.
     package var sortedTopics: [Topic] { allTopics.sorted { $0.name < $1.name } }
 
-    /// Those of all partitions, by topic.
+    /// The Raft groups of all partitions, ordered by topic.
     package var allGroups: [UInt64] { storedTopics.flatMap { $0.partitions.map(\.groupID) } }
 
     package func partition(_ place: PartitionPlace) -> Partition? {
@@ -163,13 +164,13 @@ package struct MetadataImage: Sendable {
 
     package func broker(_ id: Int32) -> Broker? { brokers.first { $0.id == id } }
 
-    /// A topic other than the one named whose name is the same to Kafka's metrics.
+    /// Another topic whose name Kafka's metrics cannot distinguish from `name`.
     package func topicConfusable(with name: String) -> String? {
         guard let folded = Self.folded(name) else { return nil }
         return foldedNames[folded].flatMap { $0 == name ? nil : $0 }
     }
 
-    /// Dots as underscores; `nil` when there are neither.
+    /// The name with dots replaced by underscores; `nil` if it has neither.
     private static func folded(_ name: String) -> String? {
         let dot = UInt8(ascii: ".")
         guard name.utf8.contains(where: { $0 == dot || $0 == UInt8(ascii: "_") }) else {
@@ -183,7 +184,7 @@ package struct MetadataImage: Sendable {
 
     // MARK: Replaying
 
-    /// The only writer: what a committed record changes.
+    /// Applies a committed record; the only way to change an image.
     package mutating func replay(_ record: MetadataRecord) {
         switch record {
         case .topic(let id, let name): addTopic(id, name)
@@ -292,7 +293,7 @@ package struct MetadataImage: Sendable {
         if let folded = Self.folded(topic.name) { foldedNames[folded] = topic.name }
     }
 
-    /// Clients cease to see the topic.
+    /// Hides the topic from clients.
     private mutating func releaseName(of topic: Topic) {
         guard topicNames.remove(topic.id) != nil else { return }
         if let folded = Self.folded(topic.name), foldedNames[folded] == topic.name {
@@ -316,9 +317,10 @@ package struct MetadataImage: Sendable {
     }
 
     private mutating func addTopic(_ id: KafkaUUID, _ name: String, directory: String? = nil) {
-        // Earlier versions let clients make one, which took the directory of the metadata's own log.
+        // Earlier versions let clients create this topic, which took the directory of the metadata
+        // log.
         guard name != InternalTopic.clusterMetadata.rawValue else { return }
-        // Neither the name nor the id of another topic: no decision makes such a record.
+        // No decision reuses the name or id of another topic, but replay must tolerate it.
         if let old = topics[name] { removeTopic(old.id) }
         if storedNames[id] != nil { removeTopic(id) }
         var topic = Topic(
@@ -350,7 +352,7 @@ package struct MetadataImage: Sendable {
     }
 
     private mutating func addPartition(_ partition: Partition, to topicID: KafkaUUID) {
-        // Even of a topic that is gone: its group id is never used again.
+        // Also if the topic was removed, so that the group id is never reused.
         nextGroupID = max(nextGroupID, partition.groupID + 1)
         guard let name = storedNames[topicID], groups[partition.groupID] == nil,
             topics[name]?.partitions.count == Int(partition.index)
@@ -379,7 +381,7 @@ package struct MetadataImage: Sendable {
         count(changed.new, by: 1)
     }
 
-    /// A precondition: the change leaves the assignment as it is, or the caller counts it.
+    /// The change must leave the assignment as it is, unless the caller updates the brokers' loads.
     private mutating func modifyPartition<Result>(
         ofGroup groupID: UInt64,
         _ change: (inout Partition) -> Result

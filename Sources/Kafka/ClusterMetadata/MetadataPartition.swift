@@ -1,28 +1,29 @@
 import KafkaWire
 
-/// Which brokers replicate a partition, and which are on their way in or out.
+/// The brokers that replicate a partition, and those that are being added or removed.
 ///
-/// A move is Raft's: a broker that is added first learns, then votes after a joint change, and
-/// only then do those that leave go.
+/// A move is a Raft membership change: a new broker starts as a learner and becomes a voter through
+/// a joint change. Only then are the old replicas removed.
 package struct ReplicaAssignment: Sendable, Equatable {
-    /// All replicas: the target in its order, then those that leave.
+    /// All replicas: the target in its order, then those being removed.
     ///
-    /// The first is preferred as leader.
+    /// The first is the preferred leader.
     package var replicas: [Int32]
-    /// Of the target, those that are yet to become voters.
+    /// The replicas of the target that are not voters yet.
     package var adding: [Int32] = []
-    /// Those that are to leave.
+    /// The replicas that are being removed.
     package var removing: [Int32] = []
-    /// Replicas whose disk was lost while they were voters: they leave, and before they come back.
+    /// Voters whose disk was lost; they must leave the group before they rejoin it.
     package var renewing: [Int32] = []
-    /// Those of them that have left and are to be added again.
+    /// Renewed replicas that have left the group and must be added again.
     package var rejoining: [Int32] = []
     /// The replicas before the reassignment under way; empty when there is none.
     package var original: [Int32] = []
-    /// Rises with every change, so that a leader's report on an earlier one is known as such.
+    /// Increases with every change, so that a leader's report on an earlier assignment is
+    /// recognized.
     package var revision: Int32 = 0
-    /// How far the group's log was committed when its leader last said who has left: what those that
-    /// are no replicas any more may have promised lies before.
+    /// The group's commit index when its leader last reported a removal; all entries that removed
+    /// replicas may have acknowledged are before it.
     package var settledIndex: UInt64 = 0
     /// Needs ``FeatureLevel/level3``.
     package var election: SurvivorElection?
@@ -52,7 +53,7 @@ package struct ReplicaAssignment: Sendable, Equatable {
         removing.isEmpty ? replicas : replicas.filter { !removing.contains($0) }
     }
 
-    /// What a client asked for and is not done yet.
+    /// Whether a reassignment is in progress.
     package var isReassigning: Bool { !adding.isEmpty || !removing.isEmpty }
 
     /// Whether the group's members have to change.
@@ -63,23 +64,23 @@ package struct ReplicaAssignment: Sendable, Equatable {
     /// Whether a broker may still have a copy that a ``SurvivorElection`` left out.
     package func isStale(on broker: Int32) -> Bool { election?.stale.contains(broker) == true }
 
-    /// Whether a broker is to have the partition's files.
+    /// Whether a broker should have the partition's files.
     package func isHosted(on broker: Int32) -> Bool {
         replicas.contains(broker) && !renewing.contains(broker) && !isStale(on: broker)
     }
 }
 
-/// Who leads a partition, as its leader last said.
+/// A partition's leadership, as its leader last reported it.
 ///
-/// Raft elects; this is what it elected, for those who are not of the group. Terms only rise.
+/// Raft elects the leader; this is a copy for nodes outside the group. Terms only increase.
 package struct PartitionLeadership: Sendable, Equatable {
     package var leader: Int32
     /// The leader's Raft term.
     package var epoch: Int32
-    /// Replicas whose log had reached the leader's a moment ago, the leader among them.
+    /// The replicas that were recently caught up with the leader, including the leader.
     ///
-    /// For Kafka's clients to read. No acknowledgement depends on it; a majority of the voters is
-    /// what counts.
+    /// The list is only for Kafka's clients. Acknowledgements depend on a majority of the voters,
+    /// not on this list.
     package var inSync: [Int32]
 
     package init(leader: Int32, epoch: Int32, inSync: [Int32]) {
@@ -88,19 +89,19 @@ package struct PartitionLeadership: Sendable, Equatable {
         self.inSync = inSync
     }
 
-    /// Before any leader was heard of.
+    /// The value before any leader has reported.
     package static let unknown = PartitionLeadership(leader: -1, epoch: -1, inSync: [])
 }
 
 extension MetadataImage {
     package struct Partition: Sendable, Equatable {
         package let index: Int32
-        /// The Raft group that replicates it; never used again once the partition is gone.
+        /// The Raft group that replicates the partition; an id is never reused.
         package let groupID: UInt64
         /// The members the group began with.
         package let firstReplicas: [Int32]
-        /// Those of the first members that never left: only they may begin with an empty log as
-        /// voters, since they have not voted before.
+        /// The first members that never left; only they may start as voters with an empty log,
+        /// since they have not voted before.
         package private(set) var initialVoters: [Int32]
         package internal(set) var assignment: ReplicaAssignment {
             didSet {
@@ -139,18 +140,20 @@ extension MetadataImage {
 
         package var replicas: [Int32] { assignment.replicas }
 
-        /// How a broker without files of this partition begins with it.
+        /// How a broker without files of this partition starts its replica.
         package enum Beginning: Sendable, Equatable {
             /// As one of the group's first voters.
             case initialVoter(voters: [Int32])
             /// Without a vote, until the group's leader has added it.
             ///
-            /// What it may have promised before, on this disk or another, was in no later term and
-            /// for no later entry: a leader of that term or an earlier one has reported that it left.
+            /// The broker's earlier votes and acknowledgements, on this disk or another, were for
+            /// no later term and no later index: a leader of that term or an earlier one has
+            /// reported its removal.
             case addedReplica(after: Int32, index: UInt64)
         }
 
-        /// `nil` when it is not to begin: it has no part, or counts as the voter it was still.
+        /// `nil` if the broker must not start a replica: it has none, or its lost one still counts
+        /// as a voter.
         package func beginning(on broker: Int32) -> Beginning? {
             guard assignment.isHosted(on: broker) else { return nil }
             return initialVoters.contains(broker)
@@ -159,7 +162,7 @@ extension MetadataImage {
         }
     }
 
-    /// Where the partition of a group is found.
+    /// The topic and partition that a Raft group replicates.
     package struct PartitionPlace: Sendable, Hashable {
         package let topicID: KafkaUUID
         package let topic: String

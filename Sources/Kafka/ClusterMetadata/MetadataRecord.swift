@@ -1,9 +1,10 @@
 import Bytes
 import KafkaWire
 
-/// One change of the cluster's metadata, as the metadata group's log keeps it.
+/// One change of the cluster's metadata, as stored in the metadata group's log.
 ///
-/// What a record of a type and version means never changes; more is said by a new one.
+/// The meaning of a record type and version never changes; new information needs a new type or
+/// version.
 package enum MetadataRecord: Equatable, Sendable {
     case topic(id: KafkaUUID, name: String)
     case partition(
@@ -12,23 +13,23 @@ package enum MetadataRecord: Equatable, Sendable {
         groupID: UInt64,
         replicas: [Int32]
     )
-    /// A `nil` value takes the override away.
+    /// A `nil` value removes the override.
     case topicConfig(topicID: KafkaUUID, key: String, value: String?)
     case brokerConfig(key: String, value: String?)
     /// Needs ``FeatureLevel/level2``.
     case entityConfig(ConfigEntity, key: String, value: String?)
     case removeTopic(id: KafkaUUID)
-    /// The topic of that name, or else the next one, has leader epochs above this; `nil` for the next
-    /// of every name. Needs ``FeatureLevel/level3``.
+    /// The current or else the next topic of this name has leader epochs above this value; `nil`
+    /// means the next topic of every name. Needs ``FeatureLevel/level3``.
     case epochFloor(topic: String?, Int32)
-    /// Producer ids below `next` are given out.
+    /// Producer ids below `next` are allocated.
     case producerIDs(next: Int64)
     /// The only broker of a standalone node.
     case broker(id: Int32, host: String, port: UInt16, rack: String?)
     case brokerRegistration(BrokerRegistration, epoch: Int64)
     /// Counts only for the registration of that epoch.
     case brokerState(id: Int32, epoch: Int64, isFenced: Bool, isStopping: Bool)
-    /// The data directory is given up: another may register under the id.
+    /// The data directory is declared lost, so another may register under the id.
     case brokerReplacement(id: Int32, directoryID: KafkaUUID)
     case removeBroker(id: Int32, epoch: Int64)
     /// Needs ``FeatureLevel/level2``.
@@ -58,7 +59,7 @@ package enum MetadataRecord: Equatable, Sendable {
     /// Needs ``FeatureLevel/level4``.
     case undo(UndoRecord)
 
-    // Of snapshots alone.
+    // These records occur only in snapshots.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)
     case brokerSnapshot(MetadataImage.Broker)
     case counters(nextGroupID: UInt64, nextProducerID: Int64, nextBrokerEpoch: Int64)
@@ -67,12 +68,12 @@ package enum MetadataRecord: Equatable, Sendable {
     /// From feature level 3 on; only the first counts.
     case clusterIdentity(ClusterIdentity)
 
-    /// A piece of a ``MetadataSnapshot`` of all that precedes it in the log; all pieces are in one
-    /// batch. It changes nothing but where the log begins with it.
+    /// A piece of a ``MetadataSnapshot`` of all earlier records in the log; all pieces are in one
+    /// batch. It has an effect only if the log begins with it.
     case snapshot(piece: ByteSlice)
 }
 
-/// Who leads a group.
+/// The leadership of one Raft group.
 package struct GroupLeadership: Sendable, Equatable {
     package var groupID: UInt64
     package var leadership: PartitionLeadership
@@ -82,6 +83,6 @@ package struct GroupLeadership: Sendable, Equatable {
         self.leadership = leadership
     }
 
-    /// Reports go in records of at most so many, so that none grows past a batch's bounds.
+    /// The maximum number of reports per record, so that a record fits in a batch.
     package static let perRecord = 1_000
 }

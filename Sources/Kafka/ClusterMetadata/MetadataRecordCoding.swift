@@ -6,7 +6,7 @@ extension MetadataRecord: BinaryCodable {
         .unsupportedVersion(Int16(bitPattern: UInt16(type) << 8))
     }
 
-    /// Every type has version 0 alone.
+    /// Every type has only version 0.
     private static let typeAndVersion = Layout.pair(UInt8.layout, UInt8.layout).map(
         { type, version in version == 0 ? type : nil },
         encoding: { (type: UInt8) in (type, 0) },

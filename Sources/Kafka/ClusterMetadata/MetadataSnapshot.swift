@@ -19,10 +19,10 @@ import Security
 package enum MetadataSnapshot {
     fileprivate static let magic: UInt32 = 0x434d_5300
     fileprivate static let checkedFrom = 8
-    /// A piece is closed once it is so long.
+    /// A piece is closed once it reaches this size.
     package static let pieceBytes = 64 << 10
 
-    /// Where in the log the image stands.
+    /// The last log entry that the image includes.
     package struct Position: Sendable, Equatable {
         package var index: UInt64
         package var term: UInt64
@@ -34,7 +34,7 @@ package enum MetadataSnapshot {
     }
 }
 
-/// Makes the pieces of a snapshot, one at a time, while the image goes on changing elsewhere.
+/// Encodes a snapshot one piece at a time, while the metadata continues to change.
 package struct MetadataSnapshotWriter: Sendable {
     private enum Stage {
         case cluster
@@ -137,13 +137,13 @@ package struct MetadataSnapshotWriter: Sendable {
         var earlyKeys: Set<String> = []
         // The initial level has no record: release 0.1.0 could not read it.
         if image.featureLevel > .initial {
-            // Replay knows these defaults by their place before the level.
+            // Replay recognizes these defaults because they precede the level's record.
             earlyKeys = configs.initialLevelKeys
             records = configs.defaultRecords { earlyKeys.contains($0) }
             records.append(.featureLevel(image.featureLevel))
         }
         if let identity = image.identity { records.append(.clusterIdentity(identity)) }
-        // Before the counters, for each raises one.
+        // These precede the counters, because replaying each of them increments the broker epoch.
         records += image.removedNodes.map { .removedNode($0) }
         records.append(
             .counters(
@@ -200,8 +200,7 @@ extension MetadataRecord {
 }
 
 extension MetadataImage {
-    /// What the records of a log make, from its start, where a snapshot may stand for all that was
-    /// there before.
+    /// Replays a log from its start, which may be a snapshot of all earlier records.
     package init(log records: some Sequence<MetadataRecord>) throws(MetadataSnapshotError) {
         var reader = MetadataLogReader()
         for record in records { try reader.replay(record) }
@@ -219,7 +218,7 @@ package enum MetadataSnapshotError: Error, Equatable {
     case incomplete(pieces: UInt32)
 }
 
-/// Takes the pieces of a snapshot, in order, and makes the image of them.
+/// Builds an image from the pieces of a snapshot, in order.
 package struct MetadataSnapshotReader: Sendable {
     private struct Piece {
         let number: UInt32
@@ -235,7 +234,7 @@ package struct MetadataSnapshotReader: Sendable {
 
     package init() {}
 
-    /// Takes the next piece in; whether it was the last.
+    /// Adds the next piece, and returns whether it was the last.
     package mutating func append(_ bytes: ByteSlice) throws(MetadataSnapshotError) -> Bool {
         try Self.check(bytes)
         let piece: Piece
@@ -257,7 +256,7 @@ package struct MetadataSnapshotReader: Sendable {
         return isComplete
     }
 
-    /// The image, and where in the log it stands.
+    /// The image, and its position in the log.
     package consuming func finish() throws(MetadataSnapshotError) -> (
         image: MetadataImage, position: MetadataSnapshot.Position
     ) {

@@ -1,11 +1,12 @@
-/// The cluster's metadata to a node's handlers, wherever its leader is.
+/// Gives a node's handlers access to the cluster's metadata, whichever node leads it.
 package protocol MetadataStore: Sendable {
-    /// What is committed and applied on this node; it may lag behind the leader's.
+    /// The metadata that is committed and applied on this node; it may lag behind the leader's.
     var image: MetadataImage { get }
 
-    /// Has the leader decide and commit a command; returns once this node's image holds it.
+    /// Has the leader decide and commit a command, and returns once this node's image includes it.
     ///
-    /// - Throws: When the outcome is not known: sent again as a retry, the command is done once.
+    /// - Throws: If the outcome is unknown; a command that is then sent as a retry takes effect
+    ///   once.
     func write(_ command: MetadataCommand) async throws(MetadataError) -> MetadataResult
 
     /// An image that holds everything acknowledged before the call.

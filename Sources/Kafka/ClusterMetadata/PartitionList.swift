@@ -1,6 +1,6 @@
-/// The partitions of a topic in the order of their index, in pieces that copies share.
+/// The partitions of a topic in index order, stored in chunks that copies share.
 ///
-/// A change of one partition of a topic with very many copies one piece.
+/// Changing one partition of a large topic copies only one chunk.
 package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
     package typealias Element = MetadataImage.Partition
 
@@ -20,7 +20,7 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
         _modify { yield &pieces[index / Self.pieceLength][index % Self.pieceLength] }
     }
 
-    /// Spares each produced batch a copy of its partition, which has a dozen arrays.
+    /// Avoids copying the partition, which has a dozen arrays, for each produced batch.
     package func groupID(at index: Int) -> UInt64 {
         pieces[index / Self.pieceLength][index % Self.pieceLength].groupID
     }
@@ -36,7 +36,7 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
         return zip(left.pieces, right.pieces).allSatisfy { isShared($0, $1) || $0 == $1 }
     }
 
-    /// Tells of every partition that differs from the one of an older list.
+    /// Calls `body` for every partition that differs from the one in an older list.
     package func forEachDifference(from old: Self, _ body: (_ old: Element?, Element?) -> Void) {
         for place in 0..<Swift.max(pieces.count, old.pieces.count) {
             let before = place < old.pieces.count ? old.pieces[place] : []
@@ -50,7 +50,7 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
         }
     }
 
-    /// Whether two arrays are the same memory; each is held by a list, so equal means unchanged.
+    /// Whether two arrays share their storage; each is held by a list, so shared means unchanged.
     private static func isShared(_ left: [Element], _ right: [Element]) -> Bool {
         left.count == right.count
             && left.withUnsafeBufferPointer { left in

@@ -1,8 +1,9 @@
-/// A dictionary of which a copy costs nothing, and a change after a copy a few small nodes.
+/// A dictionary that is free to copy, and in which a change after a copy allocates a few small
+/// nodes.
 ///
-/// A trie over the bits of the keys' hashes, 5 a level. Copies share nodes; a change copies the
-/// nodes from the root to the entry unless this map alone has them. So an image of the metadata
-/// can be published after every change, and two images be compared by what they do not share.
+/// It is a trie over the keys' hashes, with 5 bits per level. Copies share nodes; a change copies
+/// the shared nodes between the root and the entry. So a metadata image can be published after
+/// every change, and two images can be compared by their unshared nodes alone.
 package struct PersistentMap<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @usableFromInline typealias Node = TrieNode<Key, Value>
 
@@ -80,7 +81,7 @@ package struct PersistentMap<Key: Hashable & Sendable, Value: Sendable>: Sendabl
         return result
     }
 
-    /// In no order that could be relied on.
+    /// Visits the entries in an unspecified order.
     package func forEach(_ body: (Key, Value) -> Void) { root?.forEach(body) }
 
     package var keys: [Key] {
@@ -97,9 +98,10 @@ package struct PersistentMap<Key: Hashable & Sendable, Value: Sendable>: Sendabl
         return values
     }
 
-    /// What may differ from an older map; what both share is not looked at.
+    /// Compares with an older map, skipping the nodes that both share.
     ///
-    /// Tells of every key whose value may have changed; it may have been set to what it was.
+    /// Calls `body` for every key whose value may have changed; the new value may equal the old
+    /// one.
     package func forEachDifference(from old: Self, _ body: (Key, _ old: Value?, Value?) -> Void) {
         Node.compare(old.root, root, body)
     }
@@ -107,10 +109,10 @@ package struct PersistentMap<Key: Hashable & Sendable, Value: Sendable>: Sendabl
 
 /// A key and its value.
 ///
-/// All copies of a map that have not changed it share it: a node is copied without copying what its
-/// slots hold, and what has not changed is told by its identity.
+/// All copies of a map share a leaf until they change it: copying a node does not copy its leaves,
+/// and an unchanged leaf is recognized by its identity.
 ///
-/// `@unchecked Sendable`: changed only where it is known to be referenced once.
+/// `@unchecked Sendable`: it is mutated only while uniquely referenced.
 @usableFromInline
 final class TrieLeaf<Key: Hashable & Sendable, Value: Sendable>: @unchecked Sendable {
     @usableFromInline let key: Key
@@ -134,9 +136,9 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
     enum Slot {
         case entry(Leaf)
         case child(TrieNode)
-        /// Keys of one hash, below the last level.
+        /// Keys with equal hashes, below the last level.
         case collision([(key: Key, value: Value)])
-        /// While its content is being changed.
+        /// A placeholder while the slot's content is being changed.
         case taken
     }
 
@@ -205,7 +207,7 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
         }
     }
 
-    /// A precondition: the key is there.
+    /// The key must be present.
     func remove(_ key: Key, hash: UInt) {
         guard let place = place(of: hash) else { preconditionFailure("no slot for the key") }
         let slot = slots[place]
@@ -236,7 +238,7 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
         bitmap &= ~Self.bit(hash)
     }
 
-    /// A precondition: the key is there.
+    /// The key must be present.
     func modify<Result>(_ key: Key, hash: UInt, _ change: (inout Value) -> Result) -> Result {
         guard let place = place(of: hash) else { preconditionFailure("no slot for the key") }
         let slot = slots[place]

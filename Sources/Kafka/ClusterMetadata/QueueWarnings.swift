@@ -14,7 +14,7 @@ package struct QueueWarning: Sendable, Hashable {
     }
 
     package let kind: Kind
-    /// The topic with the jobs; `nil` if it holds for any.
+    /// The topic with the jobs; `nil` if the warning applies to every topic.
     package let topic: String?
     /// One line that names the remedy.
     package let message: String
@@ -28,9 +28,10 @@ package struct QueueWarning: Sendable, Hashable {
 }
 
 extension MetadataImage {
-    /// What loses the jobs of a share group that reads `topics`; `configs` replaces its stored values.
+    /// The ways in which a share group that reads `topics` can lose jobs.
     ///
-    /// A group without topics is judged by a topic with the cluster's defaults.
+    /// `configs` replaces the group's stored values. A group without topics is checked against a
+    /// topic with the cluster's defaults.
     package func queueWarnings(
         of group: String,
         configs: [String: String]? = nil,
@@ -164,7 +165,7 @@ private struct QueueRules {
         image.clusterLookup(topic?.configs ?? [:], staticBroker: staticBroker).effective
     }
 
-    /// The age up to which an unsettled job is kept, and what else would raise it; `nil` for ever.
+    /// The maximum age of an unsettled job, and another setting that raises it; `nil` if unlimited.
     private func bound(in source: EffectiveTopicConfiguration) -> (Int64, remedy: String)? {
         let extra = queue.retentionExtensionMs
         if source.retentionBytes >= 0 || source.compaction != nil { return (extra, "") }
@@ -173,7 +174,7 @@ private struct QueueRules {
         return (bound, ", or the topic's retention.ms")
     }
 
-    /// The delay and all back-offs.
+    /// The time until the last attempt: the delivery delay plus all back-offs.
     private var lastAttemptMs: Int64 {
         var (total, backoff) = (queue.deliveryDelayMs, queue.retryBackoffMs)
         for _ in 1..<max(1, queue.deliveryLimit) {

@@ -34,7 +34,7 @@ package enum QuotaKey: String, CaseIterable, Sendable {
         self == .connectionCreationRate || self == .controllerMutationRate ? .level3 : .level2
     }
 
-    /// An address has only a connection rate, and nothing else has one.
+    /// The connection rate applies only to addresses, and is their only quota.
     package func applies(to entity: QuotaEntity) -> Bool {
         (self == .connectionCreationRate) == (entity.ip != .absent)
     }
@@ -65,7 +65,7 @@ package enum QuotaKey: String, CaseIterable, Sendable {
     }
 }
 
-/// Whom a quota is set for: a user, a client id, one client id of one user, or an IP address.
+/// The subject of a quota: a user, a client id, one client id of one user, or an IP address.
 ///
 /// Names are in the form of `String(wireBytes:)`, so equal names have equal bytes.
 package struct QuotaEntity: Hashable, Comparable, Sendable, CustomStringConvertible {

@@ -34,7 +34,8 @@ package struct QuotaTable: Sendable {
     /// A quota as it applies to one client.
     package struct Limit: Equatable, Sendable {
         package let value: Double
-        /// Who shares it: the entity it is set for, with the client's names in place of defaults.
+        /// The clients that share the quota: its entity, with the client's names in place of
+        /// defaults.
         package let group: QuotaEntity
 
         package init(_ value: Double, sharedBy group: QuotaEntity) {

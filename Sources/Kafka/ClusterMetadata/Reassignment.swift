@@ -1,7 +1,7 @@
 /// The members of a group as its leader has committed them.
 package struct GroupMembers: Sendable, Equatable {
     package var voters: [Int32]
-    /// The voters of the old half while a joint change is under way; else empty.
+    /// The outgoing voters during a joint change; otherwise empty.
     package var outgoing: [Int32]
     package var learners: [Int32]
 
@@ -23,7 +23,7 @@ package struct GroupMembersReport: Sendable, Equatable {
     package var groupID: UInt64
     /// The leader's term.
     package var epoch: Int32
-    /// Of the assignment the leader acted on.
+    /// The revision of the assignment that the leader acted on.
     package var revision: Int32
     package var members: GroupMembers
     /// The leader's commit index.
@@ -45,7 +45,7 @@ package struct GroupMembersReport: Sendable, Equatable {
 }
 
 extension ReplicaAssignment {
-    /// On the way to another target, from wherever an earlier one has led.
+    /// The assignment that moves to a new target, replacing any reassignment in progress.
     func retargeted(_ target: [Int32]) -> ReplicaAssignment {
         let base = isReassigning ? original : replicas
         var next = ReplicaAssignment(
@@ -62,7 +62,7 @@ extension ReplicaAssignment {
         return next.revised(from: self)
     }
 
-    /// Once the group has these members, and has committed so much.
+    /// The assignment once the group has these members and this commit index.
     func after(_ members: GroupMembers, at commit: UInt64) -> ReplicaAssignment {
         var next = self
         let left = renewing.filter { !members.contains($0) }
@@ -88,23 +88,24 @@ extension ReplicaAssignment {
     }
 }
 
-/// What the leader of a group does next so that its members become those the metadata wants.
+/// The next step that a group's leader takes to make its members match the assignment.
 package enum MembershipStep: Sendable, Equatable {
-    /// One change that adds learners, or takes members out, or makes learners voters while others
-    /// leave (a joint one where it is more than one step).
+    /// One membership change that adds learners, removes members, or promotes learners while others
+    /// leave; it is a joint change if it has several steps.
     case change(addLearners: [Int32], addVoters: [Int32], remove: [Int32])
-    /// These are not near the leader's end yet: learners, or so many that the group would have no
-    /// majority without those who are to leave.
+    /// These replicas have not caught up yet: they are learners, or so many that the group would
+    /// have no majority without the replicas being removed.
     case awaitCatchUp([Int32])
-    /// The leader is to leave: one of these takes over first, the earliest that can.
+    /// The leader is being removed, so it first transfers leadership to the first of these that can
+    /// lead.
     case transferLeadership([Int32])
-    /// The metadata does not know of these members yet.
+    /// The leader reports the members, which the metadata does not have yet.
     case report
 
-    /// The next step, or `nil` when there is nothing to do or a change is under way.
+    /// The next step; `nil` if there is nothing to do or a change is in progress.
     ///
-    /// `caughtUp` are the members whose logs are near the leader's end; `leader` is the broker
-    /// that asks, which leads the group.
+    /// `caughtUp` are the members whose logs are near the leader's end; `leader` is the calling
+    /// broker.
     package static func next(
         for assignment: ReplicaAssignment,
         members: GroupMembers,
@@ -136,7 +137,7 @@ package enum MembershipStep: Sendable, Equatable {
             if !leaving.isEmpty && 2 * late.count >= target.count { return .awaitCatchUp(late) }
             return .change(addLearners: [], addVoters: members.learners, remove: leaving)
         }
-        // A leader does not vote itself out: its successors get their votes, and one takes over.
+        // A leader does not remove itself: it promotes its successors, and one of them takes over.
         if !members.learners.isEmpty {
             return .change(addLearners: [], addVoters: members.learners, remove: [])
         }

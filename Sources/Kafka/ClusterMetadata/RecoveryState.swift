@@ -3,7 +3,7 @@ import KafkaWire
 
 /// A change of the ``RecoveryState``.
 package enum RecoveryRecord: Sendable, Equatable, BinaryCodable {
-    /// 0 once the topic has that many replicas again.
+    /// The factor to restore; 0 once the topic has that many replicas again.
     case replicationFactor(topicID: KafkaUUID, UInt16)
     case heldPoints([String], awaitsAnother: Bool)
     /// An unclean election in `_schemas`; needs ``FeatureLevel/level4``.
@@ -32,7 +32,7 @@ package struct RecoveryState: Sendable {
     private(set) var factors: [KafkaUUID: UInt16] = [:]
     /// The last recovery point before each recovery; those do not expire.
     package private(set) var heldPoints: [String] = []
-    /// Set from a recovery until its point is among them; no point is written meanwhile.
+    /// Set from a recovery until its point is in ``heldPoints``; no point is written meanwhile.
     package private(set) var awaitsHeldPoint = false
     /// The epoch of the last unclean election in `_schemas`.
     private(set) var schemasElection: Int32?

@@ -2,18 +2,17 @@ import KafkaProtocol
 
 /// Chooses the brokers of new partitions.
 ///
-/// Evenly within the topic first, so that a broker that has just joined does not get all of a new
-/// topic, then evenly over the cluster; replicas in as many racks as there are. Equal choices are
-/// made by the seed, differently for every partition, so that what a broker that fails has led is
-/// taken over by many.
+/// Replicas are balanced within the topic first, so that a newly added broker does not get all of a
+/// new topic, and then over the cluster. They span as many racks as possible. The seed breaks ties
+/// differently for every partition, so that many brokers share a failed broker's leaderships.
 package struct ReplicaPlacement {
     private struct Candidate {
         let id: Int32
         let rack: String?
         let isUsable: Bool
-        /// In the whole cluster.
+        /// The broker's load in the whole cluster.
         var load: MetadataImage.BrokerLoad
-        /// In the topic.
+        /// The broker's load in the topic.
         var share = MetadataImage.BrokerLoad()
     }
 
@@ -21,9 +20,9 @@ package struct ReplicaPlacement {
     private let seed: UInt64
     private let replicationFactor: Int
 
-    /// Begins beside the partitions a topic has already.
+    /// Prepares to place partitions in addition to the topic's existing ones.
     ///
-    /// `nodeID` is the broker of a cluster in which none has registered yet.
+    /// `nodeID` is the only broker of a cluster in which none has registered yet.
     package init(
         of replicationFactor: Int,
         beside topic: PartitionList,
@@ -52,7 +51,7 @@ package struct ReplicaPlacement {
                     + (image.brokers.contains(where: \.isDraining) ? " not draining" : "")
             )
         }
-        // A group begins with a majority, or it begins not at all; those away come when they can.
+        // A group needs a majority to start; the brokers that are down join it later.
         let usable = candidates.count { $0.isUsable }
         guard usable > replicationFactor / 2 else {
             throw .init(
@@ -100,7 +99,7 @@ package struct ReplicaPlacement {
         return best?.place
     }
 
-    /// Compared field by field, the first that differs deciding.
+    /// Compared lexicographically, field by field.
     private struct Cost: Comparable {
         let isAway: Int
         let sameRack: Int
@@ -139,7 +138,7 @@ package struct ReplicaPlacement {
         )
     }
 
-    /// The finalizer of SplitMix64 over the three.
+    /// Hashes the three values with the finalizer of SplitMix64.
     private func mixed(_ seed: UInt64, _ index: UInt64, _ broker: UInt64) -> UInt64 {
         var bits = seed &+ index &* 0x9e37_79b9_7f4a_7c15 &+ broker &* 0xd1b5_4a32_d192_ed03
         bits = (bits ^ bits >> 30) &* 0xbf58_476d_1ce4_e5b9

@@ -42,7 +42,7 @@ struct ResourceAcls: Sendable {
     private var bindingsWithHost = 0
     private var bindingsOfEveryUser = 0
 
-    /// Without any binding yet.
+    /// Creates an empty set for the binding's resource pattern.
     init(of binding: AclBinding) {
         type = binding.resourceType
         name = binding.resourceName

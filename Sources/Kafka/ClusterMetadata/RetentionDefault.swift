@@ -1,6 +1,6 @@
-/// A setting that decides what is deleted; the numbers are stored.
+/// A setting that decides what is deleted; the raw values are stored.
 ///
-/// The cluster keeps the value of a majority of its nodes, so that one node whose settings lack it
+/// The cluster uses the value of a majority of its nodes, so that a node that lacks the setting
 /// deletes nothing earlier than the others.
 package enum RetentionDefault: UInt8, CaseIterable, Sendable {
     case milliseconds = 1
@@ -66,7 +66,8 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
         return Set(value.split(separator: ",")).isSubset(of: other.split(separator: ","))
     }
 
-    /// The most lenient of the values that a majority of the nodes reaches, if there is one.
+    /// The value that keeps the most data, among those that a majority of the nodes meets or
+    /// exceeds.
     func agreed(among values: [String], nodeCount: Int) -> String? {
         let reached = values.sorted().filter { value in
             values.count { keepsAll(with: $0, as: value) } > nodeCount / 2
@@ -76,7 +77,7 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
 }
 
 extension MetadataImage {
-    /// Milliseconds for which the offsets of an empty group are kept; `nil` while each node goes by
+    /// How long the offsets of an empty group are kept, in milliseconds; `nil` while each node uses
     /// its own setting.
     package var offsetsRetention: Int64? {
         clusterValue(of: .offsets).map(RetentionDefault.offsets.limit)

@@ -5,7 +5,8 @@
 package enum SchemasTopic {
     package static let name = "_schemas"
     package static let key = "schema.registry.enable"
-    /// How long tombstones stay at least; a reader that was away for nearly as long starts over.
+    /// The minimum time that tombstones are kept; a reader that was away for nearly as long starts
+    /// over.
     package static let tombstoneMilliseconds: Int64 = 86_400_000
 
     package static let refusal =
@@ -23,10 +24,12 @@ extension MetadataImage.Topic {
 extension MetadataImage {
     /// Names the last event of each kind that may have lost the end of `_schemas`.
     ///
-    /// The names travel with the log, so they differ from those of any other cluster.
+    /// The names are copied along with the log, so they must differ from those of any other
+    /// cluster.
     package var schemaLosses: [String] {
         guard let topic = topic(SchemasTopic.name) else { return [] }
-        // If it never was a mirror, the source may have made its own just before it was lost.
+        // If the topic never was a mirror, the source may have created its own just before it was
+        // lost.
         let mirrors = links.mirrors[topic.id] == nil ? Array(links.mirrors.keys) : [topic.id]
         let failovers = mirrors.compactMap { id -> Int64? in
             guard case .promoted(let result) = links.mirrors[id]?.state else { return nil }
@@ -42,7 +45,8 @@ extension MetadataImage {
 }
 
 extension EffectiveTopicConfiguration {
-    /// Records name their schemas for good: no setting may expire one, or keep it out of the bucket.
+    /// Records refer to their schemas forever, so no setting may expire one or keep it out of the
+    /// bucket.
     mutating func protectSchemas() {
         holdsSchemas = true
         (retentionMilliseconds, retentionBytes) = (-1, -1)

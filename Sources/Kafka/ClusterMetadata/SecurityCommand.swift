@@ -8,10 +8,10 @@ package enum SecurityCommand: Sendable, Equatable, BinaryCodable {
     case alter(changes: [[SecurityRecord]], validateOnly: Bool)
     /// Creates a super user, unless a bootstrap file has created one of that name before.
     case bootstrap(user: String, [ScramCredential])
-    /// The settings of a node that knows of so many members; needs ``FeatureLevel/level3``.
+    /// Declares a node's policy and the number of members it knows; needs ``FeatureLevel/level3``.
     case declare(NodePolicy, node: Int32, epoch: Int64, members: Int32)
 
-    /// Why there can be no such command at this level, if so.
+    /// The error for any security command at this level; `nil` if they are allowed.
     package static func refusal(at level: FeatureLevel) -> MetadataError? {
         guard level < .level2 else { return nil }
         return .init(.invalidRequest, "storing users, ACLs and quotas", needs: .level2, at: level)

@@ -4,10 +4,10 @@ import Security
 
 /// The bounds of users, ACLs and quotas; the totals keep a snapshot within its one batch.
 package enum SecurityLimits {
-    /// Of a user name, a principal, a host or a resource name.
+    /// The limit for a user name, a principal, a host or a resource name.
     package static let maxNameBytes = 1_024
-    /// Of the whole id of a group or a transaction, as it is stored: up to three bytes for one of the
-    /// client's, and less than a text that was cut to fit its field.
+    /// The limit for the stored form of a group id or transactional id, which has up to three bytes
+    /// per client byte; it is below the length of a text that was truncated to fit its field.
     static let maxStoredIDBytes = 65_000
     package static let maxSaltBytes = 1_024
     /// Credentials, ACLs and quota values of a cluster together.
@@ -16,7 +16,7 @@ package enum SecurityLimits {
 }
 
 extension SecurityRecord {
-    /// Refuses what a client may not ask for, whatever is stored.
+    /// Refuses a record that is invalid whatever the stored state is.
     package func validate() throws(MetadataError) {
         switch self {
         case .credential(let user, let credential):

@@ -6,11 +6,11 @@ struct SecurityState: Sendable {
     private(set) var users = UserTable()
     private(set) var acls = AclSet()
     private(set) var quotas = QuotaTable()
-    /// Of ``records``.
+    /// The number of ``records``.
     private(set) var recordCount = 0
     private(set) var byteCount = 0
 
-    /// What a snapshot holds; the same state gives the same records on every node.
+    /// The records for a snapshot; the same state gives the same records on every node.
     var records: [SecurityRecord] { users.records + rules }
 
     /// The ACLs and quotas, which hold no secret.

@@ -1,26 +1,26 @@
 import Bytes
 import KafkaProtocol
 
-/// A partition goes on from one replica, because its majority is gone.
+/// Continues a partition from one replica, because its majority is lost.
 ///
 ///     pending      the survivor makes itself the only member; all other replicas are stale
 ///     concluded    it has reported that; each stale node discards its copy, and reports too
 ///     gone         no node is stale
 ///
 /// A stale copy may hold committed entries that the survivor lacks, which Raft would never replace.
-/// So its node hosts nothing of the partition until it has reported, however long it is down.
+/// So a stale node does not host the partition until it has reported, however long it is down.
 package struct SurvivorElection: Sendable, Equatable {
-    /// The numbers are stored.
+    /// The raw values are stored.
     package enum Stage: UInt8, Sendable, BinaryCodable {
-        /// The survivor may lead only if it is complete.
+        /// The survivor may lead only if its log is complete.
         case pending
-        /// An operator has accepted the loss of what it lacks.
+        /// An operator has accepted the loss of the records that the survivor lacks.
         case pendingUnclean
         case concluded
     }
 
     package var survivor: Int32
-    /// The survivor leads above it.
+    /// The survivor leads in a term above this epoch.
     package var epoch: Int32
     package var stage: Stage
     package var stale: [Int32]
@@ -46,7 +46,7 @@ extension MetadataImage {
         )
     }
 
-    /// The replicas whose data directory was given up, and that may still be members.
+    /// The replicas whose data directory was declared lost, and that may still be members.
     package func lostReplicas(of assignment: ReplicaAssignment) -> [Int32] {
         assignment.replicas.filter {
             assignment.renewing.contains($0) || broker($0)?.mayBeReplaced == true

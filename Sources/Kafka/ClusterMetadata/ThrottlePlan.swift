@@ -5,7 +5,8 @@
 package struct ThrottlePlan: Sendable, Equatable {
     /// The limits that apply to a partition's new replicas.
     package struct Limits: Sendable, Equatable {
-        /// Whether what this broker sends as leader counts against ``ThrottlePlan/leaderRate``.
+        /// Whether the bytes that this broker sends as leader count against
+        /// ``ThrottlePlan/leaderRate``.
         package let isLeaderThrottled: Bool
         /// The new replicas whose intake counts against their ``ThrottlePlan/followerRates``.
         package let followers: [Int32]

@@ -15,7 +15,7 @@ package struct ConfigurationKey: Sendable {
         case listing(String, since: FeatureLevel)
         /// Every value is stored and described, and changes nothing.
         case noEffect(reason: String)
-        /// Every value but the default would promise what the broker does not do.
+        /// Only the default is accepted, because the broker does not implement the other values.
         case onlyDefault(remedy: String)
     }
 

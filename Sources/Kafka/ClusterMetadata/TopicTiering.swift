@@ -3,10 +3,10 @@ import KafkaProtocol
 /// What a topic's configuration says about the object store.
 package struct TopicTiering: Sendable, Equatable {
     package enum Mode: Sendable {
-        /// Nothing is uploaded; what the bucket has stays readable until retention deletes it.
+        /// Nothing is uploaded; existing objects stay readable until retention deletes them.
         case notUploading
         case uploading
-        /// The log is cut to what is local, and its objects are collected.
+        /// The log is trimmed to its local records, and its objects are collected.
         case deletingRemote
     }
 
@@ -39,7 +39,7 @@ package struct TopicTiering: Sendable, Equatable {
         mode = uploads ? .uploading : .notUploading
         localBytes = limit(Keys.localBytes, or: Keys.bytes)
         localMilliseconds = limit(Keys.localMilliseconds, or: Keys.milliseconds)
-        // An inherited lag is not checked, and must not keep records on the disk for longer.
+        // An inherited lag is not validated, so it is capped at the local retention.
         func lag(_ key: TopicConfigurationKey, within local: Int64) -> Int64 {
             let value = Int64(lookup(key)) ?? 0
             return value < 0 || (0..<value).contains(local) ? local : value

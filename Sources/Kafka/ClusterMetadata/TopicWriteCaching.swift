@@ -5,7 +5,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
     case off
     /// Records are acknowledged from memory.
     case on
-    /// It is set, but this key asks for earlier syncs than caching gives.
+    /// Caching is set, but this key requires earlier syncs than caching provides.
     case overridden(key: String, value: Int64)
 
     package static let key = "write.caching"
@@ -30,9 +30,10 @@ package enum TopicWriteCaching: Sendable, Equatable {
         }
     }
 
-    /// What plans and descriptions say of it; `nil` if it is off.
+    /// The warning that plans and descriptions show; `nil` if caching is off.
     ///
-    /// `replicas` are the fewest of any partition, if known; `value` is as for ``init(_:)``.
+    /// `replicas` is the lowest replica count of any partition, if known; `value` is as for
+    /// ``init(_:)``.
     package static func risk(replicas: Int?, _ value: (String) -> String?) -> String? {
         let letterKey = TopicConfigurationKey.known(TopicConfigurationKey.acceptsDeadLetters)
         let acceptsDeadLetters = value(letterKey.name).flatMap(letterKey.type.canonical) == "true"

@@ -15,7 +15,7 @@ package enum FeatureManager {
 
     /// Gives the cluster the proposed identity, if it has none and the feature level allows one.
     ///
-    /// Only a cluster that no client can have seen yet (`isNew`) changes the id that clients see.
+    /// The id that clients see changes only if no client can have seen the cluster yet (`isNew`).
     package static func identifyCluster(isNew: Bool, in draft: inout MetadataDraft) {
         guard draft.image.featureLevel >= .level3, draft.image.identity == nil,
             let proposed = draft.settings.proposedIdentity

@@ -3,7 +3,8 @@ import KafkaWire
 
 /// Creates a link's mirror topics, and moves them from state to state.
 enum MirrorManager {
-    /// For the source's later elections: clients ignore a leader below an epoch that they have seen.
+    /// A margin for the source's later elections: clients ignore a leader below an epoch that they
+    /// have seen.
     private static let sourceEpochGap: Int32 = 100_000
 
     static func add(

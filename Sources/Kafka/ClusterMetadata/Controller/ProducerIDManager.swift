@@ -4,7 +4,7 @@ import KafkaProtocol
 package enum ProducerIDManager {
     /// How many ids a broker gets at once.
     private static let blockSize: Int64 = 1_000
-    /// For the producers of a link's source that have written to no mirrored partition.
+    /// A margin for the source's producers that have not written to any mirrored partition.
     private static let sourceGap: Int64 = 1 << 20
     /// A source's higher ids are not from a counter; following them would leave none for this cluster.
     private static let maxSourceID: Int64 = 1 << 60

@@ -3,13 +3,13 @@ import Platform
 
 /// State that an event, such as a cut-over or a restore, does not carry.
 package struct Difference: Sendable, Hashable {
-    /// What applications would notice.
+    /// The effect that applications would notice.
     package enum Effect: String, Sendable, BinaryCodable {
-        /// Records, or other state that cannot be made again, stay behind.
+        /// Records, or other state that cannot be recreated, are lost.
         case loses
-        /// Consumers pass over records that they have not processed.
+        /// Consumers skip records that they have not processed.
         case skips
-        /// Somebody may do or read what was denied.
+        /// A principal gains access that was denied.
         case opens
         /// Consumers process records again.
         case repeats
@@ -17,13 +17,13 @@ package struct Difference: Sendable, Hashable {
         case differs
     }
 
-    /// How the difference ends.
+    /// How the difference is resolved.
     package enum Resolution: String, Sendable, BinaryCodable {
-        /// By itself, as the link follows its source, or once the source's writers have stopped.
+        /// It resolves itself as the link catches up, or once the source's producers have stopped.
         case waiting
         /// The operator removes or accepts it.
         case decision
-        /// It cannot be accepted; unless it is removed, only a failover passes it.
+        /// It cannot be accepted; unless it is removed, only a failover can proceed.
         case failover
     }
 
@@ -31,7 +31,7 @@ package struct Difference: Sendable, Hashable {
     package static let wholeKind = "all"
 
     package let kind: StateKind
-    /// Of the topic, group, user or principal.
+    /// The name of the topic, group, user or principal.
     package let name: String
     package let effect: Effect
     package let resolution: Resolution
@@ -56,10 +56,10 @@ package struct Difference: Sendable, Hashable {
         self.remedy = remedy
     }
 
-    /// By which an operator accepts it.
+    /// The id by which an operator accepts the difference.
     package var id: String { "\(kind.rawValue):\(name)" }
 
-    /// Whether a planned cut-over must not pass it unaccepted.
+    /// Whether the difference blocks a planned cut-over unless it is accepted.
     package var stops: Bool { [.loses, .skips, .opens].contains(effect) }
 
     package var sentence: String { remedy.isEmpty ? detail : "\(detail); \(remedy)" }

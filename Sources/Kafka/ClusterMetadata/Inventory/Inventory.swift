@@ -1,11 +1,11 @@
-/// What may take state away, or move it to another cluster.
+/// An event that may remove state, or move it to another cluster.
 package enum StateEvent: String, CaseIterable, Sendable {
-    /// With compaction.
+    /// Includes compaction.
     case retention
     /// The deletion of a topic, and its undo.
     case undo
     case restore
-    /// From a minority of the nodes.
+    /// A recovery from a minority of the nodes.
     case recovery
     case mirroring
     case cutOver = "cut-over"
@@ -13,19 +13,19 @@ package enum StateEvent: String, CaseIterable, Sendable {
     case copyBack = "copy-back"
 }
 
-/// What an event does to a kind of state.
+/// The effect of an event on a kind of state.
 ///
-/// No case drops it in silence: a command names state as a ``Difference`` of its kind.
+/// State is never dropped silently: a command reports it as a ``Difference`` of its kind.
 package enum StateOutcome: Sendable, Equatable {
     case carried
-    /// Carried but for this, which the command names.
+    /// Carried except for the described part, which the command reports.
     case partly(String)
-    /// Not carried, and named by the command; with a clause that says what that means.
+    /// Not carried, and reported by the command; the clause describes the consequence.
     case named(String)
 }
 
 extension StateKind {
-    /// One outcome per event, so that neither a kind nor an event can come without its cells.
+    /// One outcome per event, so that the compiler requires the cells of each new kind or event.
     private struct Row {
         let retention: StateOutcome
         let undo: StateOutcome

@@ -1,7 +1,7 @@
 extension StateKind {
-    /// What it means to go on without the kind's newest changes, as after a restore.
+    /// The consequence of losing this kind's newest changes, as after a restore.
     ///
-    /// `time` says which, as in "after 12:00".
+    /// `time` describes which changes are lost, as in "after 12:00".
     package func lostChanges(_ time: String) -> Difference {
         let (effect, detail, remedy): (Difference.Effect, String, String) =
             switch self {
@@ -47,7 +47,7 @@ extension StateKind {
 extension [Difference] {
     private static let shownPerKind = 50
 
-    /// For a plan in text: a line each, by kind.
+    /// One line per difference, grouped by kind, for a plan in text form.
     package var lines: [String] {
         StateKind.allCases.flatMap { kind in
             let own = filter { $0.kind == kind }

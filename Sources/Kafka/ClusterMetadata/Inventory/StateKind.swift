@@ -3,12 +3,12 @@ import Bytes
 /// A kind of state that a cluster keeps; the raw values are in JSON and in `--accept`.
 package enum StateKind: String, CaseIterable, Sendable, BinaryCodable {
     case records
-    /// With its partitions and its configuration.
+    /// A topic with its partitions and its configuration.
     case topic
     /// The committed offsets of consumer and streams groups.
     case positions
     case groupConfiguration = "group-config"
-    /// What a share group has settled, and when the rest is due.
+    /// The records that a share group has settled, and when the others are due.
     case deliveryState = "delivery"
     /// Producer ids, sequences and transactions.
     case producers

@@ -1,7 +1,8 @@
-// These switches have no default, so that new state cannot come without its row in the inventory.
+// These switches have no default, so that new state cannot be added without a row in the inventory.
 
 extension MetadataRecord {
-    /// `nil` for what describes the cluster's own nodes, replicas and bucket: no event carries that.
+    /// `nil` for records about the cluster's own nodes, replicas and bucket, which no event
+    /// carries.
     package var kind: StateKind? {
         switch self {
         // The brokers' dynamic configuration has the topics' defaults.
@@ -27,7 +28,7 @@ extension MetadataRecord {
 }
 
 extension InternalTopic {
-    /// What is lost with the topic's newest records.
+    /// The kinds of state that are lost with the topic's newest records.
     package var kinds: [StateKind] {
         switch self {
         case .clusterMetadata:

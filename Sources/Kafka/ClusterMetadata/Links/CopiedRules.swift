@@ -2,14 +2,14 @@ import Bytes
 import KafkaWire
 import Security
 
-/// Which link has put an ACL, a quota or a user here; only that link may remove it again.
+/// Records which link copied an ACL, a quota or a user; only that link may remove it.
 ///
 /// Any other change of a rule, even to the same value, makes it this cluster's own.
 package struct CopiedRules: Sendable {
     private enum Key: Hashable, Sendable {
         case acl(AclBinding)
         case quota(QuotaEntity, QuotaKey)
-        /// With all its credentials.
+        /// A user with all its credentials.
         case user(Principal)
 
         init?(_ record: SecurityRecord) {

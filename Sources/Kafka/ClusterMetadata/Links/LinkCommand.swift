@@ -6,9 +6,9 @@ package enum LinkCommand: Sendable, Equatable {
     package struct NewMirror: Sendable, Equatable {
         package var topic: MetadataCommand.TopicCreation
         package var sourceTopicID: KafkaUUID
-        /// The highest leader epoch of the source's partitions; ours begin above it.
+        /// The highest leader epoch of the source's partitions; the mirror's epochs begin above it.
         package var sourceEpoch: Int32
-        /// A rejoining topic of that name, which goes to the quarantine.
+        /// A rejoining topic of the same name, which is quarantined.
         package var replacing: KafkaUUID?
 
         package init(
@@ -28,7 +28,7 @@ package enum LinkCommand: Sendable, Equatable {
     package struct Rejoin: Sendable, Equatable {
         package var topicID: KafkaUUID
         package var sourceTopicID: KafkaUUID
-        /// Of the promotion, by partition.
+        /// The offsets of the promotion, per partition.
         package var offsets: [Int64]
         /// In milliseconds since 1970.
         package var promotedAt: Int64
@@ -62,31 +62,31 @@ package enum LinkCommand: Sendable, Equatable {
     }
 
     case create(ClusterLink)
-    /// Takes effect only if the first is current.
+    /// Takes effect only if the first value is still current.
     case replace(ClusterLink, with: ClusterLink)
-    /// Refused while it has a topic that is not promoted.
+    /// Refused while the link has a topic that is not promoted.
     case delete(id: KafkaUUID)
-    /// Each has an outcome.
+    /// Each topic has its own outcome.
     case addTopics(linkID: KafkaUUID, [NewMirror])
-    /// Each has an outcome.
+    /// Each topic has its own outcome.
     case addPartitions([MetadataCommand.PartitionGrowth])
-    /// All or none.
+    /// Atomic.
     case rejoin(linkID: KafkaUUID, [Rejoin])
-    /// All or none, and only from the given states.
+    /// Atomic, and only from the given states.
     case transition([Transition])
     /// Begins or cancels a planned promotion: a transition, with its terms. Since level 4.
     case promotion(linkID: KafkaUUID, PromotionTerms, [Transition])
-    /// Has the link mirror promoted topics again that were deleted here. Since level 4.
+    /// Makes the link mirror promoted topics again that were deleted here. Since level 4.
     case reclaim(linkID: KafkaUUID, topics: [String])
     /// Cancels the promotion that the topic is draining for; changes nothing once that is committing.
     case fail(topicID: KafkaUUID, reason: String)
-    /// New producers get higher ids than this one of the source's.
+    /// New producers get ids above this id, which was seen on the source.
     case raiseProducerIDs(above: Int64)
     /// Sets or removes ACLs, quotas and credentials; each has an outcome. See ``CopiedRules``.
     case followRules(linkID: KafkaUUID, [SecurityRecord])
-    /// Makes these of the cluster's own rules and users the link's; needs ``FeatureLevel/level4``.
+    /// Makes the link the owner of these local rules and users; needs ``FeatureLevel/level4``.
     case adoptRules(linkID: KafkaUUID, [SecurityRecord])
-    /// Takes effect only while the link has this one's addresses and credentials, and from
-    /// ``FeatureLevel/level4`` on.
+    /// Takes effect only while the stored link has the given link's addresses and credentials;
+    /// needs ``FeatureLevel/level4``.
     case rememberBrokers(of: ClusterLink, [BrokerEndpoint])
 }

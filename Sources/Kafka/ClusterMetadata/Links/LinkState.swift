@@ -3,13 +3,13 @@ import KafkaWire
 /// One change of the ``LinkState``; it needs ``FeatureLevel/level3``.
 package enum LinkRecord: Sendable, Equatable {
     case link(ClusterLink)
-    /// Its topics, which are all promoted, keep their results.
+    /// The link's topics, which are all promoted, keep their promotion results.
     case removeLink(id: KafkaUUID)
     /// May precede its topic, so that a restored mirror is never writable.
     case mirror(topicID: KafkaUUID, TopicMirror)
     /// A promoted topic of this name was deleted; the link does not mirror it again by itself.
     case released(linkID: KafkaUUID, topic: String, TopicRelease = .unknown)
-    /// Takes a release back. Since level 4.
+    /// Reverts a release. Since level 4.
     case reclaimed(linkID: KafkaUUID, topic: String)
     /// Since level 4.
     case terms(linkID: KafkaUUID, PromotionTerms)
@@ -24,7 +24,7 @@ package enum LinkRecord: Sendable, Equatable {
 
 /// How a topic had left its link before it was deleted.
 package enum TopicRelease: Sendable, Equatable {
-    /// All that is recorded below ``FeatureLevel/level4``.
+    /// The only value that is recorded below ``FeatureLevel/level4``.
     case unknown
     case failedOver
     /// By a planned promotion, at offsets with this sum.
@@ -35,7 +35,7 @@ package enum TopicRelease: Sendable, Equatable {
 package struct LinkState: Sendable {
     /// Sorted by name.
     package private(set) var all: [ClusterLink] = []
-    /// No node gives out a lower producer id, even from a block that it holds.
+    /// No node assigns a lower producer id, even from a block that it holds.
     package private(set) var producerIDFloor: Int64 = 0
     package internal(set) var copiedRules = CopiedRules()
     private(set) var mirrors = PersistentMap<KafkaUUID, TopicMirror>()
@@ -58,18 +58,20 @@ package struct LinkState: Sendable {
         released[link.id] ?? [:]
     }
 
-    /// Of the last planned promotions, oldest first; a cancelled one only until the next begins.
+    /// The terms of the last planned promotions, oldest first; a cancelled one stays until the next
+    /// begins.
     package func promotions(of link: ClusterLink) -> [PromotionTerms] { terms[link.id] ?? [] }
 
-    /// Where the source can be reached while its bootstrap addresses are down.
+    /// The addresses at which the source can be reached while its bootstrap addresses are down.
     ///
-    /// They hold only for the addresses and credentials with which they were learned. Otherwise a
-    /// host of anybody's choice could advertise itself, and be sent a password after a change.
+    /// They are valid only for the bootstrap addresses and credentials with which they were
+    /// learned. Otherwise an arbitrary host could advertise itself, and receive a password after a
+    /// change.
     package func brokers(of link: ClusterLink) -> [BrokerEndpoint] {
         self[link.id]?.connects(like: link) == true ? sourceBrokers[link.id] ?? [] : []
     }
 
-    /// What a snapshot holds.
+    /// The records for a snapshot.
     package var records: [LinkRecord] {
         var records: [LinkRecord] = producerIDFloor > 0 ? [.producerIDFloor(producerIDFloor)] : []
         for link in all {
@@ -147,16 +149,16 @@ extension MetadataImage {
         return MirroredTopic(topic: topic, mirror: mirror, link: link)
     }
 
-    /// Sorted by name, the promoted ones too.
+    /// The link's topics, including the promoted ones, sorted by name.
     package func topics(of link: ClusterLink) -> [MirroredTopic] {
         let own = links.mirrors.keys.compactMap(mirrored).filter { $0.link.id == link.id }
-        // The elements are too large to be moved about.
+        // Sorts indices, because the elements are expensive to move.
         let names = own.map(\.topic.name)
         return own.indices.sorted { names[$0] < names[$1] }.map { own[$0] }
     }
 }
 
-/// What the replicas of a link's topic need to know.
+/// The mirroring settings that the replicas of a link's topic use.
 package struct MirrorConfiguration: Sendable, Equatable {
     package enum State: Sendable, Equatable {
         case mirroring

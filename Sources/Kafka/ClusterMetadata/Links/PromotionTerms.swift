@@ -1,17 +1,18 @@
 import Bytes
 
-/// What the operator has agreed to for a planned promotion; it needs ``FeatureLevel/level4``.
+/// The terms that the operator has accepted for a planned promotion; needs ``FeatureLevel/level4``.
 ///
-/// It is stored once for the link, since each of the promotion's topics would repeat it.
+/// They are stored once per link, since each of the promotion's topics would repeat them.
 package struct PromotionTerms: Sendable, Equatable {
     /// How many promotions of a link are remembered.
     static let maxKept = 32
     package static let maxAccepted = 2_000
     static let maxReasons = 20
 
-    /// That of its ``Promotion``.
+    /// The start time of the ``Promotion``.
     package let startedAt: Int64
-    /// Whether it was asked for the link, so that a topic which it lacks is a difference.
+    /// Whether the whole link is promoted, so that a topic which it does not mirror is a
+    /// difference.
     package let isWholeLink: Bool
     /// The ids of differences.
     package let accepted: [String]
@@ -32,9 +33,10 @@ package struct PromotionTerms: Sendable, Equatable {
 }
 
 extension Difference {
-    /// Whether a planned cut-over cannot pass it now.
+    /// Whether this difference blocks a planned cut-over.
     ///
-    /// Only a decision is accepted: an id must not also excuse records that are still on their way.
+    /// Only a `decision` can be accepted: its id must not also excuse records that are still being
+    /// copied.
     package func blocks(accepting ids: Set<String>) -> Bool {
         stops && !(resolution == .decision && ids.contains(id))
     }

@@ -1,7 +1,7 @@
 import Bytes
 import KafkaWire
 
-/// What a link knows of one of its topics.
+/// The mirroring state of one topic of a link.
 ///
 ///     rejoining -> mirroring <-> paused
 ///                  mirroring <-> promoting(draining) -> promoting(committing) -> promoted
@@ -43,7 +43,7 @@ package struct TopicMirror: Sendable, Equatable {
         if case .promoted = state { false } else { true }
     }
 
-    /// Whether the partitions are to stop being mirrors, or have.
+    /// Whether the promotion is irreversible: it is committing or complete.
     package var isCommitted: Bool {
         switch state {
         case .promoting(let promotion): promotion.step == .committing
@@ -53,13 +53,13 @@ package struct TopicMirror: Sendable, Equatable {
     }
 }
 
-/// A cut-over under way; the topics with the same one become writable together.
+/// A cut-over in progress; topics with an equal promotion become writable together.
 package struct Promotion: Sendable, Equatable {
-    /// The numbers are stored.
+    /// The raw values are stored.
     package enum Step: UInt8, Sendable, BinaryCodable {
         /// Still fetched, until the source is idle and both sides agree; can be cancelled.
         case draining = 1
-        /// Each partition aborts its open transactions and commits its promotion; no way back.
+        /// Each partition aborts its open transactions and commits its promotion; irreversible.
         case committing = 2
     }
 
@@ -129,7 +129,8 @@ package struct PromotionResult: Sendable, Equatable {
         abortedCount = Int32(clamping: aborted.count)
     }
 
-    /// Offsets that were seen on the source alone; it may have taken more since.
+    /// The number of offsets that were seen on the source but not mirrored; the source may have
+    /// more.
     package var lostAtLeast: Int64 {
         partitions.reduce(0) { sum, partition in
             let copied = max(0, partition.offset)

@@ -22,7 +22,8 @@ package enum SourceOwnedTopics {
 }
 
 extension NameFilter {
-    /// Whether a link with this filter mirrors the topic; a wildcard takes none of the source's own.
+    /// Whether a link with this filter mirrors the topic; wildcards never match
+    /// ``SourceOwnedTopics``.
     package func selects(topic name: String) -> Bool {
         guard matches(name) else { return false }
         return !SourceOwnedTopics.contains(name)

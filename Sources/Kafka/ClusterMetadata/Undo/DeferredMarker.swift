@@ -1,13 +1,15 @@
 import Bytes
 import KafkaProtocol
 
-/// A transaction's marker that offline partitions of a deleted topic get only with its undo.
+/// A transaction marker that a deleted topic's offline partitions receive only if the deletion is
+/// undone.
 ///
-/// Operators delete a topic that has lost its replicas, and transactions on its name must then go on.
-/// The producer's later markers skip these partitions: they would end its open transaction with the
-/// outcome of another.
+/// Operators delete a topic that has lost its replicas, and transactions on its name must then
+/// continue. The producer's later markers skip these partitions, because they would end its open
+/// transaction with the outcome of another.
 package struct DeferredMarker: Sendable, Equatable, BinaryCodable {
-    /// Per deletion; the first ones stay, since later ones are mostly of transactions that began after it.
+    /// The limit per deletion; the first markers are kept, since later ones mostly belong to later
+    /// transactions.
     package static let limit = 1_000
 
     package let marker: TransactionMarker

@@ -5,7 +5,8 @@ import KafkaWire
 package struct UndoAct: Sendable, Equatable {
     package enum Kind: Sendable, Equatable {
         case topicDeletion
-        /// A client's request is split among the partitions' leaders: `nodes` have had their part.
+        /// A client's request is split among the partitions' leaders; `nodes` have received their
+        /// part.
         case recordDeletion(nodes: [Int32])
         /// A mirror has followed a jump of its source's log start.
         case mirrorStart
@@ -19,11 +20,11 @@ package struct UndoAct: Sendable, Equatable {
         case kept
         /// `name` is reserved for the topic that returns, if one does.
         case undoing(name: String?)
-        /// Final, and its bytes are being erased.
+        /// The act is final, and its data is being erased.
         case purging(since: Int64)
     }
 
-    /// What a topic's key was before the act.
+    /// The value of a topic's key before the act.
     package struct PreviousValue: Sendable, Equatable {
         package let key: String
         package let value: String
@@ -33,20 +34,20 @@ package struct UndoAct: Sendable, Equatable {
         var isLimit: Bool { key.hasPrefix("retention.") }
     }
 
-    /// Rises from 1, and is never used again.
+    /// Increases from 1, and is never reused.
     package let id: Int64
     package var kind: Kind
     package let topicID: KafkaUUID
     /// The topic's name at the time.
     package let topic: String
-    /// `nil` if no client asked for it: a link did, or the nodes' settings.
+    /// `nil` if a link or the nodes' settings caused the act, rather than a client.
     package let principal: String?
     /// Milliseconds since 1970.
     package let time: Int64
-    /// That of the last request that was merged into it; the time to undo counts from here.
+    /// The time of the last request that was merged into the act; the undo period starts here.
     package var lastTime: Int64
     package var state = State.kept
-    /// Whether the bucket may hold what is purged; set by the purge, which may remove the topic.
+    /// Whether the bucket may hold the purged data; set by the purge, which may remove the topic.
     package var wasTiered = false
 
     /// Whether it has moved the log start of a topic that clients still see.
@@ -80,7 +81,7 @@ package struct UndoAct: Sendable, Equatable {
     package var isUndoing: Bool { if case .undoing = state { true } else { false } }
 }
 
-/// Why an act has left the metadata; the numbers are stored.
+/// Why an act was removed from the metadata; the raw values are stored.
 package enum UndoEnding: UInt8, Sendable, BinaryCodable {
     case undone = 1
     case purged = 2
@@ -89,7 +90,7 @@ package enum UndoEnding: UInt8, Sendable, BinaryCodable {
     case partitionLimit = 5
     case actLimit = 6
 
-    /// Whether it became final before its time, although nobody asked for that.
+    /// Whether the act became final early, without a request.
     package var isYield: Bool { [.freeSpace, .partitionLimit, .actLimit].contains(self) }
 }
 
@@ -100,17 +101,18 @@ package enum UndoRecord: Sendable, Equatable {
     /// Like ``MetadataRecord/topic(id:name:)``, for a topic whose directories have another name.
     case topic(id: KafkaUUID, name: String, directory: String)
     case rename(topicID: KafkaUUID, to: String)
-    /// Of snapshots alone.
+    /// Occurs only in snapshots.
     case nextID(Int64)
     case deferredMarker(act: Int64, DeferredMarker)
 }
 
 /// It needs ``FeatureLevel/level4``.
 package enum UndoCommand: Sendable, Equatable {
-    /// Makes the act under which a node hides records, or finds one to join; the response is
+    /// Creates or finds the act under which a node hides records; the response is
     /// ``MetadataResult/act(_:)``.
     case deleteRecords(topicID: KafkaUUID, node: Int32, isMirror: Bool)
-    /// Begins an undo. A deleted topic needs a `name`, and so does a compaction's copy that is to return.
+    /// Begins an undo; `name` is required for a deleted topic, and for restoring an uncompacted
+    /// copy.
     case begin(act: Int64, name: String?)
     /// `isTiered`: a replica has objects in the bucket, whatever the metadata leader's defaults say.
     case purge(act: Int64, isTiered: Bool = false)
@@ -118,7 +120,7 @@ package enum UndoCommand: Sendable, Equatable {
     ///
     /// An undo is refused if the act has more deferred markers than the `markers` that were delivered.
     case finish(act: Int64, markers: Int32 = 0)
-    /// Makes the acts final whose time is over.
+    /// Makes the expired acts final.
     case expire
     /// Makes an act final because a disk is low on free space.
     case yield(act: Int64)
