@@ -17,9 +17,9 @@ struct ClockReading: Sendable, Equatable, BinaryCodable {
 /// The time on which the system clocks of a majority of the nodes agree: their median.
 struct ClockAgreement {
     struct Peer {
-        /// Milliseconds by which its system clock is ahead of this node's.
+        /// Milliseconds by which the peer's system clock is ahead of this node's.
         let offset: Int64
-        /// That clock's time.
+        /// The time of the peer's system clock.
         let wall: Int64
         private(set) var trusted: TrustedTime?
 
@@ -32,10 +32,10 @@ struct ClockAgreement {
         }
     }
 
-    /// Milliseconds by which that time is ahead of this node's system clock.
+    /// Milliseconds by which the agreed time is ahead of this node's system clock.
     let offset: Int64
     private let nodeCount: Int
-    /// Of the peers that go by the same time, earliest first.
+    /// The trusted times of the peers whose reference matches the agreed time, earliest first.
     private let others: [TrustedTime]
 
     /// `nil` without such a majority; `nodeCount` includes this node if `ownVotes`.
@@ -56,7 +56,8 @@ struct ClockAgreement {
         .sorted { $0.time < $1.time }
     }
 
-    /// What a node without a record begins with; it must not vouch for a clock that others doubt.
+    /// The initial state for a node without a record, which must not vouch for a clock that its
+    /// peers doubt.
     var model: TrustedTime? {
         others.first(where: \.hasJumped) ?? others.first(where: \.isSettled) ?? others.first
     }

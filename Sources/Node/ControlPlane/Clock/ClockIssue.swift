@@ -10,7 +10,8 @@ enum ClockIssue: Equatable {
 
     static let kind = "clock"
 
-    /// `skew`: how far the system clock is ahead of the reference; `isCompared`: that is recent.
+    /// `skew` is how far the system clock is ahead of the reference; `isCompared` is true if the
+    /// last comparison is recent.
     init?(_ trusted: TrustedTime, skew: Int64, isCompared: Bool) {
         if abs(skew) > ClusterClock.maxSkew {
             self = isCompared ? .differsFromMajority(by: skew) : .noMajority

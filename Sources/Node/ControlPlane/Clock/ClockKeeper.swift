@@ -14,7 +14,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
     /// In milliseconds: between comparisons while all is well, and between writes without a change.
     private static let comparisonInterval: Int64 = 10_000
     private static let saveInterval: Int64 = 600_000
-    /// In milliseconds: how long the clocks may stay uncompared before the health says so.
+    /// In milliseconds: how long the clocks may stay uncompared before the health check reports it.
     private static let comparisonTimeout: Int64 = 30_000
 
     private enum State {
@@ -70,7 +70,8 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         return trusted
     }
 
-    /// Once the partitions are started; a standalone node returns with its record durable.
+    /// Call this once the partitions are started; on a standalone node it returns when the record
+    /// is durable.
     package func start() async {
         if case .starting(nil) = state { lastUse = await findLastUse() }
         comparedAt = uptime
@@ -144,7 +145,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         let peers = readings.compactMap { $0 }.map { reading, at in
             ClockAgreement.Peer(reading, age: now - at, ownWall: wall)
         }
-        // Older releases do not say their time, and a rolling upgrade must not stop retention.
+        // Older releases do not report their time, and a rolling upgrade must not stop retention.
         let isUpgraded = environment.published.read { $0.featureLevel >= .level4 }
         let others = isUpgraded ? voters.count { $0 != network.nodeID } : asked.count
         let ownVotes = voters.contains(network.nodeID) || others == 0
@@ -207,7 +208,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
             || abs(trusted.reference - last.reference - elapsed) > ClusterClock.maxSkew
     }
 
-    /// What fails is tried again by the next check.
+    /// The next check retries a failed write.
     private func save(_ trusted: TrustedTime) async {
         var writer = ByteWriter(capacity: 64)
         trusted.write(to: &writer)
@@ -221,7 +222,8 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         var (written, uploaded): ([Int64], [Int64]) = ([], [])
         for shard in shards {
             let times = await shard.readEach { partition in
-                // What this start has written to an internal topic has this clock's time.
+                // Records that this process has written to an internal topic carry this clock's
+                // time.
                 (
                     partition.isInternal ? nil : partition.log.maxTimestamp?.timestamp,
                     partition.log.remote.extents.last?.uploaded

@@ -6,7 +6,7 @@ import Partitions
 import Platform
 import Raft
 
-/// Finds out whether a new node founds its cluster or joins it.
+/// Determines whether a new node forms its cluster as an initial voter or joins it.
 package struct ClusterFormation: Sendable {
     private static let log = Logger("cluster")
 
@@ -21,13 +21,14 @@ package struct ClusterFormation: Sendable {
     private var settings: ClusterSettings { network.settings }
     private var nodeID: Int32 { network.nodeID }
 
-    /// How a node without a log of the metadata begins: its voice must not count twice, so it never
-    /// had one, or the others have gone on without it.
+    /// Determines how a node without a metadata log begins.
     ///
-    /// What it may have promised, a majority knows; so as many others are asked as leave no majority
-    /// without one of them. A new cluster forms once so many nodes are there.
+    /// Its vote must not count twice, so either it never had a vote, or the other nodes have
+    /// continued without it. A majority knows of any vote or acknowledgement that it gave, so it
+    /// asks enough nodes that every majority contains one of them. A new cluster forms once that
+    /// many nodes are up.
     ///
-    /// - Throws: ``NodeError/logLost(_:directory:)`` when the cluster knows it.
+    /// - Throws: ``NodeError/logLost(_:directory:)`` if the cluster already knows the node.
     package func introduce() async throws(NodeError) -> (
         beginning: PartitionBeginning, votedUpTo: Term
     ) {
@@ -36,7 +37,8 @@ package struct ClusterFormation: Sendable {
         let initialVoters = settings.nodes.map(\.id).filter { $0 != nodeID }
         var missing = initialVoters.count - majority + 2
         var unreachable = initialVoters
-        // Only a configured node can tell that the cluster is new, and only to another such.
+        // Only a configured node can confirm that the cluster is new, and only to another
+        // configured node.
         var mayFound: Bool {
             settings.seeds.isEmpty && (missing <= 0 || unreachable.isEmpty)
                 && network.peers.table.mayFound(
@@ -46,14 +48,14 @@ package struct ClusterFormation: Sendable {
         var (rounds, nextExchange) = (0, 0)
         var votedUpTo = Term.zero
         while true {
-            // In a known cluster, one that has said that it is new may have joined since.
+            // In a known cluster, a node that reported itself as new may have joined since.
             let excluded = network.peers.table.list.version > 0 ? unreachable : initialVoters
             let others = network.nodeIDs.filter { $0 != nodeID && !excluded.contains($0) }
             for id in unreachable + others.filter(network.hears) {
                 guard let known = await introduction(by: id) else { continue }
                 if let end = known.end {
-                    // With its own directory it ended right after it had registered: it has promised
-                    // nothing from here.
+                    // If the cluster knows this very directory, the process ended right after it
+                    // registered, and gave no vote or acknowledgement from it.
                     guard known.directory == .zero || known.directory == network.directoryID else {
                         throw .logLost(nodeID, directory: known.directory)
                     }
@@ -67,7 +69,8 @@ package struct ClusterFormation: Sendable {
                 unreachable.removeAll { $0 == id }
                 missing -= 1
             }
-            // One that has not responded may be of a cluster that no longer knows this node's id.
+            // A node that has not responded may belong to a cluster that no longer knows this
+            // node's id.
             if mayFound, rounds >= nextExchange {
                 let isRefused = await isRefused(byAnyOf: unreachable)
                 if !isRefused, mayFound { return (initialVoter, votedUpTo) }

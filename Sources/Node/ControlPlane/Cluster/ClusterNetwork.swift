@@ -21,9 +21,10 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     let directoryID: KafkaUUID
     let loop: EventLoop
     private let router: NodeCallRouter
-    /// Set by ``open(_:)``: it needs the replica managers, which need the transport.
+    /// Set by ``open(_:)``, because the dispatcher needs the replica managers, which need the
+    /// transport.
     private let dispatcher = Mutex<RaftDispatcher?>(nil)
-    /// Who votes on the metadata, as far as this node has its log.
+    /// The metadata voters, according to this node's copy of the log.
     private let voters = Mutex<[Int32]>([])
 
     package init(
@@ -75,7 +76,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         )
     }
 
-    /// What this node's replicas send through.
+    /// The transport of this node's replicas.
     package var transport: any RaftTransport { wire.transport }
 
     package var advertised: SocketAddress { settings.raftAdvertised }
@@ -83,7 +84,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     /// The cluster's nodes, this one among them.
     var nodeIDs: [Int32] { peers.table.nodeIDs }
 
-    /// Takes up the members that the metadata names.
+    /// Updates the peer table with the members in the metadata.
     package func learnMembers(from image: MetadataImage) {
         peers.update { $0.follow(image) }
     }
@@ -129,8 +130,10 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         )
     }
 
-    /// Whether the nodes that are heard, with this one, are no majority of those that vote on the
-    /// metadata; others may be configured and not be there yet.
+    /// Whether this node and those whose heartbeats arrive fall short of a majority of the metadata
+    /// voters.
+    ///
+    /// Only voters count, since other nodes may be configured but not yet started.
     package var isCutOff: Bool {
         let voters = voters.withLock { $0 }
         return voters.count { $0 == nodeID || hears($0) } <= voters.count / 2
@@ -153,7 +156,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         dispatcher.withLock { $0 }?.hears(ReplicaID(node: node)) ?? false
     }
 
-    /// Whether the process that registered was heard so recently, and is still connected.
+    /// Whether the registered process has sent a heartbeat within that time and is still connected.
     package func hasHeartbeat(_ broker: MetadataImage.Broker, within nanoseconds: Int64) -> Bool {
         let livePeers = dispatcher.withLock { $0 }?
             .incarnation(of: ReplicaID(node: broker.id), contactWithin: nanoseconds)
@@ -184,7 +187,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
         wire.setDirectories(directories)
     }
 
-    /// Says no more to the other nodes.
+    /// Stops all communication with the other nodes.
     package func close() async {
         await generations.stop()
         calls.stop()

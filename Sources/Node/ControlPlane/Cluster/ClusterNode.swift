@@ -6,7 +6,7 @@ import Partitions
 import Raft
 import RaftRuntime
 
-/// The node to those who call it on its Raft port: what they may ask it, and have it write.
+/// The reads and writes that the node offers to callers on its Raft port.
 package final class ClusterNode: Sendable {
     package let clusterID: String
     private let peers: ClusterPeers
@@ -28,7 +28,7 @@ package final class ClusterNode: Sendable {
         managers = shards.map(\.manager)
     }
 
-    /// The nodes that may call this one as such.
+    /// The nodes that may call this one as cluster members.
     package var members: Set<ReplicaID> {
         Set(peers.table.addresses.keys.map(ReplicaID.init(node:)))
     }
@@ -36,7 +36,7 @@ package final class ClusterNode: Sendable {
     /// The topic and partition whose log is the metadata.
     package static var metadataPartition: TopicPartition { MetadataPartition.id }
 
-    /// The index, among the managers, of the one that has a group.
+    /// Returns the index in `managers` of the manager that hosts a group.
     package func place(of group: UInt64) -> Int { Placement.loop(of: group, of: shards.count) }
 
     // MARK: Metadata
@@ -46,11 +46,11 @@ package final class ClusterNode: Sendable {
         package let image: MetadataImage
         /// `nil` while the group is not started.
         package let group: PartitionReplica.Info?
-        /// Who leads the metadata, as far as this node knows.
+        /// The metadata leader, as far as this node knows.
         package let leader: Int32?
     }
 
-    /// What this node has applied.
+    /// The metadata that this node has applied.
     package var image: MetadataImage { metadata.image }
 
     package func localView() async -> View { await metadata.view() }
@@ -63,17 +63,17 @@ package final class ClusterNode: Sendable {
 
     // MARK: Writing
 
-    /// What became of a write.
+    /// The result of a write.
     package struct Written: Sendable {
-        /// Whoever has applied this entry can see it.
+        /// The write is visible on any node that has applied this entry.
         package let index: LogIndex
         package let term: Term
         package let response: ByteSlice
     }
 
-    /// Has the metadata's leader, this node or another, decide a ``MetadataCommand``.
+    /// Submits a ``MetadataCommand`` to the metadata leader, which may be another node.
     ///
-    /// Answered by a ``MetadataResult``.
+    /// The response is a ``MetadataResult``.
     package func decide(_ command: ByteSlice) async throws(MetadataError) -> Written {
         guard let command = try? MetadataCommand(decoding: command) else {
             throw MetadataError(.invalidRequest, "the request is not a metadata command")
@@ -90,8 +90,8 @@ package final class ClusterNode: Sendable {
 
     /// Appends a record batch to a partition that this node leads; returns when it is committed.
     ///
-    /// Answered by the base offset and the append time (-1 unless the topic stamps its records),
-    /// each 8 bytes, big-endian.
+    /// The response is the base offset and the append time (-1 unless the topic stamps its
+    /// records), each 8 bytes, big-endian.
     package func append(
         _ records: ByteSlice,
         to place: MetadataImage.PartitionPlace

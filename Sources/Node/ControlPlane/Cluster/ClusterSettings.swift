@@ -3,11 +3,11 @@ import Platform
 import RaftRuntime
 import RaftTransport
 
-/// What a node must know of its cluster before it has met it.
+/// The settings that a node needs before its first contact with its cluster.
 package struct ClusterSettings: Sendable {
     package struct Node: Sendable, Equatable {
         package let id: Int32
-        /// Where its Raft port is reached.
+        /// The address of the node's Raft port.
         package let raft: SocketAddress
 
         package init(id: Int32, raft: SocketAddress) {
@@ -22,13 +22,13 @@ package struct ClusterSettings: Sendable {
     package var isNamed = true
     /// The configured nodes, this one among them.
     package var nodes: [Node]
-    /// Members to join by; a node that has any never founds a cluster, and learns `clusterID`.
+    /// Members to join through; a node with seeds never forms a cluster, and learns `clusterID`.
     package var seeds: [SocketAddress] = []
-    /// The only cluster that such a node may join; `nil` for whichever the seeds are of.
+    /// The only cluster that a node with seeds may join; `nil` accepts the seeds' cluster.
     package var expectedID: String?
-    /// Whether such a node takes `defaultReplicationFactor` from the cluster.
+    /// Whether a node with seeds takes `defaultReplicationFactor` from the cluster.
     package var inheritsReplicationFactor = true
-    /// What such a node has learned before its start.
+    /// The member list that a node with seeds learned before it started.
     package var knownMembers: MemberList?
     /// False if clients may have certificates of the nodes' authority, and no secret keeps them out.
     package var admitsByCertificate = true
@@ -39,13 +39,13 @@ package struct ClusterSettings: Sendable {
     package var defaultReplicationFactor: Int16
     package var raft: RaftConfig
     package var metadataAcknowledgement = MetadataAcknowledgement.quorum
-    /// Pass produces on to the nodes that lead, for clients that cannot reach every node.
+    /// Whether to forward produces to the leaders, for clients that cannot reach every node.
     package var proxiesProduces = false
     /// See `EmptyDiskReplacement`.
     package var replacesEmptyDisk = false
-    /// What the nodes speak through, TLS for one; without it they speak in the clear.
+    /// The stream stage between nodes, such as TLS; `nil` for plaintext.
     package var stage: (any StreamStage)?
-    /// Makes what carries the cluster; frames, unless another is given.
+    /// Creates the transport between nodes; the default is the framed protocol.
     package var makeWire: @Sendable (WireSettings) -> any ClusterWire = { FramedWire($0) }
 
     package init(
@@ -65,14 +65,14 @@ package struct ClusterSettings: Sendable {
     }
 }
 
-/// Whoever runs a node; called on the first event loop.
+/// The host of a node, which is notified on the first event loop when the node must stop.
 package protocol MembershipObserver: Sendable {
-    /// The node has no part in the cluster any more, and is to be stopped.
+    /// The node has been removed from the cluster and must be stopped.
     func nodeWasRemoved()
 
-    /// The data directory is the wrong one or unreadable: the node is to be ended at once.
+    /// The data directory is the wrong one or unreadable: the process must exit at once.
     func nodeWasRefused(_ failure: NodeError)
 
-    /// The node is to be ended at once and started again: its directory is an old copy.
+    /// The data directory is an old copy: the node must restart at once.
     func nodeMustRestart()
 }

@@ -68,7 +68,7 @@ package struct ClusterState: Sendable {
         )
     }
 
-    /// What this node's own replicas know, by their loops.
+    /// Returns the state of this node's own replicas, per loop.
     package func readings() async -> [PartitionReadings] {
         var all: [PartitionReadings] = []
         for shard in shards { all.append(await shard.readings) }
@@ -87,8 +87,8 @@ package struct ClusterState: Sendable {
         return status
     }
 
-    /// What the other nodes say of themselves; those that are not heard, or do not answer, say
-    /// nothing.
+    /// Asks the other nodes for their status, omitting those that are unreachable or do not
+    /// respond.
     package func statusOfOthers(_ request: ByteSlice = ByteSlice()) async -> [Int32: NodeStatus] {
         guard let network else { return [:] }
         return await withTaskGroup(of: (Int32, NodeStatus?).self) { group in

@@ -8,31 +8,32 @@ import Partitions
 import Platform
 #endif
 
-/// The cluster as this node knows it at one moment, to tell of all partitions without asking again;
-/// on any thread, as there may be very many.
+/// A snapshot of the cluster as this node knows it.
 ///
-/// Who leads a partition:
+/// It describes all partitions without further lookups, and is usable on any thread, since there
+/// may be very many partitions. These sources decide who leads a partition:
 ///
-/// | whoever says so | is believed |
+/// | source | is trusted |
 /// |---|---|
-/// | this node's replica that it leads | always |
-/// | this node's replica that another leads | while it is up, unless the metadata has a later epoch |
-/// | this node's replica that nobody leads | if its epoch is later than the metadata's |
-/// | the metadata | of another node, while that is up and has not lost its disk |
+/// | the local replica, as leader | always |
+/// | the local replica, naming another leader | while that is up, unless the metadata has a later epoch |
+/// | the local replica, knowing no leader | if its epoch is later than the metadata's |
+/// | the metadata | about another node, while that is up and has not lost its disk |
 package struct ClusterView: Sendable {
     package let nodeID: Int32
     package let image: MetadataImage
-    /// The nodes that are heard, unless the metadata's leader takes them for dead.
+    /// The nodes whose heartbeats arrive, except those that the metadata leader has fenced.
     package let up: Set<Int32>
     /// The metadata's leader, if it can be reached.
     package let metadataLeader: Int32?
-    /// The nodes this one is configured with; `nil` for a node that is its whole cluster.
+    /// The nodes in this node's configuration; `nil` on a standalone node.
     let configured: [Int32]?
-    /// What nodes said of their replicas just now; none of a node that was not asked, did not
-    /// respond, or runs release 0.1.0.
+    /// The nodes' latest reports on their replicas.
+    ///
+    /// A node has no entry if it was not asked, did not respond, or runs release 0.1.0.
     package var reports: [Int32: ReplicaReport] = [:]
 
-    /// The metadata's own, then those it names; `readings` are those of each loop.
+    /// Returns the status of the metadata partition, then of all others; `readings` is per loop.
     package func statuses(_ readings: [PartitionReadings]) -> [PartitionStatus] {
         let reading = { (id: TopicPartition, group: UInt64) in
             readings[Placement.loop(of: group, of: readings.count)][id]
@@ -100,7 +101,7 @@ package struct ClusterView: Sendable {
         }
     }
 
-    /// The ``ClusterHealth/dependencies`` of the leaderless partitions among the problems.
+    /// The ``ClusterHealth/dependencies`` of the leaderless partitions among `issues`.
     package func dependencies(
         of issues: [ClusterHealth.Issue]
     ) -> [ClusterHealth.Issue: [Int32]] {
@@ -144,7 +145,7 @@ package struct ClusterView: Sendable {
 
     private func mayHaveQuorum(_ partition: MetadataImage.Partition) -> Bool {
         let assignment = partition.assignment
-        // Only the leader knows who votes at each step of a reassignment.
+        // Only the leader knows the voters at each step of a reassignment.
         guard !assignment.isReassigning else { return true }
         var (voters, available) = (0, 0)
         for node in assignment.replicas {
@@ -157,9 +158,9 @@ package struct ClusterView: Sendable {
         return available > voters / 2
     }
 
-    /// None in a cluster of one, which has nobody to be in sync with.
+    /// Returns the replicas that are out of sync; none on a standalone node.
     ///
-    /// A reassignment misses nothing while its old or its new replicas are all in sync.
+    /// During a reassignment none count as missing while all old or all new replicas are in sync.
     package func missingReplicas(_ status: PartitionStatus) -> [Int32] {
         guard configured != nil else { return [] }
         let missing = status.replicas.filter { !status.inSyncReplicas.contains($0) }
@@ -182,7 +183,7 @@ package struct ClusterView: Sendable {
 
     private func metadataStatus(_ reading: PartitionReading?) -> PartitionStatus {
         let id = MetadataPartition.id
-        // One that cannot be written leads nobody.
+        // A local replica that cannot be written does not count as the leader.
         let leads =
             metadataLeader == nodeID ? reading?.leaderEpoch != nil : metadataLeader != nil
         let replicas = configured?.sorted() ?? [nodeID]
@@ -205,7 +206,7 @@ package struct ClusterView: Sendable {
     ) -> PartitionStatus {
         let (leader, epoch) = leader(partition, reading)
         let view = image.clientView(of: partition)
-        // Who is in sync with a leader that has not said so yet: a voter is, until it is missed.
+        // Until the leader reports its in-sync replicas, every voter that is up counts as one.
         let isUnreported = leader != nil && (view.inSync.isEmpty || view.leaderEpoch < epoch)
         let inSync = isUnreported ? partition.replicas : view.inSync
         return PartitionStatus(
@@ -284,7 +285,7 @@ extension ClusterView {
         }
     }
 
-    /// Those of the nodes that reported, by node.
+    /// Returns the conditions that the nodes reported, ordered by node.
     package func conditions(_ severity: NodeCondition.Severity) -> [ClusterHealth.Issue] {
         var found: [ClusterHealth.Issue] = []
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {

@@ -4,29 +4,29 @@ import Raft
 import RaftRuntime
 import RaftTransport
 
-/// How a node and the others of its cluster reach one another.
+/// The transport between the nodes of a cluster.
 ///
-/// The node makes one before its replicas, which send through it, and starts it when they can take
-/// what arrives.
+/// The node creates it before its replicas, which send through it, and starts it once they can
+/// handle incoming messages.
 package protocol ClusterWire: AnyObject, Sendable {
-    /// What replicas, beats and calls are sent through.
+    /// Carries Raft messages, heartbeats and calls.
     var transport: any RaftTransport { get }
 
-    /// Tells where the other nodes are; at any time, from any thread.
+    /// Sets the addresses of the other nodes; callable at any time, from any thread.
     func setPeers(_ addresses: [ReplicaID: SocketAddress])
 
-    /// Tells which data directories the cluster knows the other nodes with; at any time, from any
+    /// Sets the registered data directories of the other nodes; callable at any time, from any
     /// thread.
     func setDirectories(_ directories: [ReplicaID: String])
 
-    /// Listens, and brings the node what arrives; once, on the first loop.
+    /// Starts listening and delivers incoming messages; called once, on the first loop.
     func start(_ node: ClusterNode, delegate: any RaftTransportDelegate) throws
 
     /// When it returns, the delegate is not called any more.
     func stop() async
 }
 
-/// What a node tells of itself to have its wire made.
+/// The node's identity and resources, from which its ``ClusterWire`` is created.
 package struct WireSettings: Sendable {
     package let clusterID: String
     package let node: ReplicaID
@@ -35,7 +35,7 @@ package struct WireSettings: Sendable {
     /// The id of the data directory.
     package let directory: String
     package let listen: SocketAddress
-    /// What the nodes speak through; `nil` in the clear.
+    /// The stream stage between nodes; `nil` for plaintext.
     package let stage: (any StreamStage)?
     package let members: (any MemberService)?
     package var verifier: (any PeerVerifier)?
@@ -90,15 +90,15 @@ extension FramedTransportConfiguration {
     }
 }
 
-/// Frames, and nothing else unless somebody takes connections that speak HTTP/2.
+/// The framed transport, which can pass HTTP/2 connections on to a handler.
 package final class FramedWire: ClusterWire {
     private let frames: FramedTransport
 
     /// - Parameters:
-    ///   - settings: Whose it is.
-    ///   - keepAlive: Nanoseconds in which something is sent at least once, and in which a peer that
-    ///     cannot be reached is tried again at the latest; `nil` for the usual.
-    ///   - secret: What peers prove in the handshake.
+    ///   - settings: The identity and resources of the node.
+    ///   - keepAlive: The longest time between two sends, and between two attempts to reach a peer,
+    ///     in nanoseconds; `nil` for the default.
+    ///   - secret: The secret that peers prove in the handshake.
     package init(_ settings: WireSettings, keepAlive: Int64? = nil, secret: (any PeerSecret)? = nil)
     {
         var configuration = FramedTransportConfiguration(settings, secret: secret)
@@ -127,7 +127,7 @@ package final class FramedWire: ClusterWire {
         try start(delegate: delegate, http2: nil)
     }
 
-    /// Starts with somebody who takes connections that speak HTTP/2, and what was read of them.
+    /// Starts the transport; `http2` receives each HTTP/2 connection with the bytes already read.
     package func start(
         delegate: any RaftTransportDelegate,
         http2: (@Sendable (AcceptedConnection, ByteSlice) -> Void)?

@@ -3,7 +3,7 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// What a starting node waits for; the node writes it, and `/readyz` reads it on any thread.
+/// The stage of a starting node; the node writes it, and `/readyz` reads it on any thread.
 package final class StartupProgress: StartupView {
     package enum Stage: Sendable {
         case starting
@@ -26,7 +26,7 @@ package final class StartupProgress: StartupView {
         let leaders: LeaderTable
     }
 
-    /// Reads the WAL, so that the first loop can respond meanwhile; without one the caller does.
+    /// Reads the WAL, so that the first loop can respond meanwhile; if `nil`, the caller reads it.
     package let recoveryWorker: Worker?
     private let stage = Mutex(Stage.starting)
     private let peers = Mutex<Peers?>(nil)

@@ -15,10 +15,10 @@ package struct Witness: Sendable, Equatable {
     package let position: Lineage.Position
 }
 
-/// What a node says to one peer about both their data directories, before any Raft message.
+/// A node's description of its own and one peer's data directory, sent before any Raft message.
 struct DirectoryStamp: Sendable, Equatable {
     enum Stage: UInt8, Sendable, BinaryCodable {
-        /// It had no metadata log when the process started, and is not registered.
+        /// The node had no metadata log when the process started, and is not registered.
         case empty
         case unregistered
         case registered
@@ -27,9 +27,9 @@ struct DirectoryStamp: Sendable, Equatable {
     /// Why a node must not exchange Raft messages with a peer.
     enum Objection: Sendable, Equatable {
         case otherCluster
-        /// The peer has no cluster id yet, and nothing vouches for it; that may pass.
+        /// The peer has no cluster id yet, and nothing vouches for it; this may be temporary.
         case unknownDirectory
-        /// A later directory has taken its place.
+        /// A later directory has replaced the peer's.
         case replaced(by: KafkaUUID)
         case rolledBack(seen: Lineage.Position)
     }
@@ -40,14 +40,14 @@ struct DirectoryStamp: Sendable, Equatable {
     /// A broker epoch of this directory, which orders the directories of one node id; else 0.
     var epoch: Int64 = 0
     var lineage = Lineage()
-    /// Of all the sender's Raft groups.
+    /// The highest term among all of the sender's Raft groups.
     var highestTerm: UInt64 = 0
     var nodeCount: Int32 = 0
     /// The peer's directory in the sender's metadata, which may be old.
     var registeredPeer: KafkaUUID?
     var witness: Witness?
 
-    /// What the sender of this stamp has against the sender of `peer`.
+    /// Returns the objection, if any, of this stamp's sender to the sender of `peer`.
     func objection(to peer: DirectoryStamp) -> Objection? {
         if let objection = objection(toClusterOf: peer) {
             #if CHRONIK_PLANT
@@ -55,7 +55,7 @@ struct DirectoryStamp: Sendable, Equatable {
             #endif
             return objection
         }
-        // What a node of another cluster has witnessed says nothing about the peer.
+        // The witness record of a node from another cluster says nothing about the peer.
         guard let witness, peer.objection(toClusterOf: self) == nil else { return nil }
         guard witness.directory == peer.directory else {
             let isEarlier = peer.epoch > 0 && peer.epoch < witness.epoch
@@ -67,9 +67,9 @@ struct DirectoryStamp: Sendable, Equatable {
         return peer.lineage.includes(witness.position) ? nil : .rolledBack(seen: witness.position)
     }
 
-    /// Whether `peer` lacks only what the sender has witnessed of the same branch.
+    /// Whether `peer` lacks only generations that the sender has witnessed on the same branch.
     ///
-    /// An old copy may look like that, and so does a stamp that a later one has overtaken.
+    /// The cause may be an old copy, or a stamp that a later one has overtaken.
     func isAhead(of peer: DirectoryStamp) -> Bool {
         guard case .rolledBack(let seen) = objection(to: peer) else { return false }
         return seen.branch == peer.lineage.current.branch

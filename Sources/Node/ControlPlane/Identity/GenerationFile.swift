@@ -5,7 +5,7 @@ import NodeCore
 import Platform
 import Raft
 
-/// What a node of a cluster remembers of its own data directory and of its peers'.
+/// A node's durable record of the state of its own data directory and of its peers'.
 package struct GenerationRecord: Sendable, Equatable {
     static let maxWitnesses = 256
 

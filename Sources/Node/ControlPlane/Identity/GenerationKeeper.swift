@@ -7,7 +7,7 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// Raises the data directory's generation, has the peers witness it, and acts on what they object.
+/// Raises the data directory's generation, has the peers witness it, and handles their objections.
 package actor GenerationKeeper: LoopActor, NodeCallHandler {
     struct Parts {
         let admission: PeerAdmission
@@ -145,8 +145,10 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         lastAdvance = (now, commits)
     }
 
-    /// Only to peers whose heartbeats arrive: a copy that runs at another address gets none, and
-    /// must not make the original look old.
+    /// Sends the stamp only to peers whose heartbeats arrive.
+    ///
+    /// A copy of this node that runs at another address receives no heartbeats, and must not make
+    /// the original look old.
     private func announce() {
         guard stored.epoch > 0, stage != .stopped, let network else { return }
         for (node, stamp) in parts.admission.current.admitted.sorted(by: { $0.key < $1.key })
@@ -168,7 +170,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
 
     private var nodeID: Int32 { parts.peers.table.own.id }
 
-    /// Of two nodes of different clusters neither knows whose volume is wrong; a majority decides.
+    /// Two nodes of different clusters cannot know whose volume is wrong, so a majority decides.
     private func reviewForeignPeers(_ state: PeerAdmission.State) {
         let now = loop.clock.monotonicNanoseconds
         let foreign = state.foreignPeers.filter {

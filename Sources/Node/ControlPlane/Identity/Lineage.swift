@@ -8,8 +8,8 @@ import Platform
 
 /// The states that a data directory has been in.
 ///
-/// The generation rises while the directory is written to. A start begins a branch with a random
-/// id, so two copies that go on from one state differ even at equal generations.
+/// The generation rises while the directory is written to. Each start begins a branch with a random
+/// id, so two copies that continue from one state differ even at equal generations.
 package struct Lineage: Sendable, Equatable {
     package struct Position: Sendable, Equatable {
         let branch: UInt64
@@ -19,7 +19,7 @@ package struct Lineage: Sendable, Equatable {
     static let maxBranches = 32
     /// More generations than a directory reaches in a century.
     private static let leap: UInt64 = 1 << 32
-    /// Leaves space for a leap, whatever a disk or a peer says.
+    /// Leaves space for a leap, whatever value is read from disk or from a peer.
     private static let maxGeneration: UInt64 = 1 << 62
 
     /// Every state up to this generation counts as an ancestor.

@@ -2,7 +2,7 @@ import NodeCore
 import Platform
 import WriteAheadLog
 
-/// What ``ClusterNetwork`` needs to prove which data directory its node runs on.
+/// The state with which ``ClusterNetwork`` proves which data directory its node runs on.
 package struct NodeIdentification {
     let properties: DirectoryProperties
     /// Whether the WAL has a record of the metadata.

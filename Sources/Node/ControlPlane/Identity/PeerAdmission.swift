@@ -10,7 +10,7 @@ import WriteAheadLog
 
 /// Compares this node's ``DirectoryStamp`` with each peer's, on any thread, and keeps the results.
 package final class PeerAdmission: PeerVerifier {
-    /// What a peer has proved about this node's own directory.
+    /// A fact that a peer has proved about this node's own directory.
     enum Finding: Sendable {
         case replaced(by: KafkaUUID)
         case rolledBack(seen: Lineage.Position, by: Int32, Rollback)
@@ -37,7 +37,7 @@ package final class PeerAdmission: PeerVerifier {
         weak var keeper: GenerationKeeper?
     }
 
-    /// The stamps of one stall arrive together; an old copy goes on sending them.
+    /// The overtaken stamps of one stall arrive within this time; an old copy keeps sending them.
     private static let overtakenBurst = Int64.seconds(1)
     private static let overtakenMemory = Int64.seconds(10)
 
@@ -74,7 +74,7 @@ package final class PeerAdmission: PeerVerifier {
     /// From now on `keeper` acts on a finding at once.
     func attach(_ keeper: GenerationKeeper) { state.withLock { $0.keeper = keeper } }
 
-    /// An empty directory takes the id of the cluster that lets it in.
+    /// An empty directory adopts the id of the cluster that admits it.
     func adoptCluster(of member: Int32) {
         state.withLock { $0.cluster = $0.cluster ?? $0.admitted[member]?.cluster }
     }

@@ -2,12 +2,13 @@ import ClusterMetadata
 import NodeCore
 import Raft
 
-/// What a data directory that went back in time must do about the promises it has forgotten.
+/// Protects a rolled-back data directory from contradicting votes and acknowledgements that it
+/// lost.
 ///
-/// Each replica goes to the fence and abstains, as after damage to the WAL. Its term then shows
-/// that it has done so, which is why the record can stay for good.
+/// Each replica raises its term to the fence and abstains, as after damage to the WAL. The term
+/// then shows that the replica has done so, which is why this record can be kept permanently.
 package struct Rollback: Sendable, Equatable {
-    /// Elections of one group that neither the old copy nor its witness need have seen.
+    /// Allows for elections in a group that neither the old copy nor its witness has seen.
     private static let termMargin: UInt64 = 4_096
 
     /// Above every term in which the node may have voted or acknowledged.
@@ -26,7 +27,7 @@ package struct Rollback: Sendable, Equatable {
         group < firstLaterGroup ?? .max && term < fence
     }
 
-    /// The assignment must be current: the copy's own log may name voters of long ago.
+    /// The assignment must be current: the old copy's own log may name outdated voters.
     func abstention(of node: Int32, in assignment: ReplicaAssignment) -> RollbackAbstention {
         let areTwo = assignment.replicas.count == 2 && !assignment.isMoving
         return RollbackAbstention(

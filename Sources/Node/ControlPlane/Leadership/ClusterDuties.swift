@@ -5,13 +5,14 @@ import Platform
 import RaftRuntime
 import Synchronization
 
-/// What a node of several does so that the cluster's groups are where the metadata wants them and
-/// led evenly: its duties on each loop, and what they report.
+/// Keeps a cluster's Raft groups on the nodes that the metadata assigns, with balanced leadership.
+///
+/// It owns the ``LeaderDuties`` of each loop and handles their reports.
 package final class ClusterDuties: Sendable {
     /// How long a planned stop waits for others to take over.
     private static let timeout = Int64.seconds(4)
     private static let metadataTimeout = Int64.seconds(1)
-    /// How long clients are told of the new leaders before connections are closed.
+    /// How long clients are redirected to the new leaders before connections are closed.
     private static let farewell = Int64.milliseconds(200)
 
     private let nodeID: Int32
@@ -58,7 +59,7 @@ package final class ClusterDuties: Sendable {
         duties[Placement.loop(of: groupID, of: duties.count)]
     }
 
-    /// Takes up what this node leads, and from now on what it begins to lead.
+    /// Starts the duties for the groups that this node leads, and for those it will lead later.
     package func start(_ leaders: LeaderTable) async {
         isStarted.store(true, ordering: .sequentiallyConsistent)
         network?.learnDirectories(from: published.current)
@@ -80,10 +81,10 @@ package final class ClusterDuties: Sendable {
         )
     }
 
-    /// Once the node serves clients.
+    /// Call this once the node serves clients.
     package func startBalancing() async { await balance.start() }
 
-    /// Takes up what has changed in the metadata.
+    /// Reacts to a change of the metadata.
     package func changed(_ delta: MetadataDelta) async {
         guard isStarted.load(ordering: .sequentiallyConsistent) else { return }
         if !delta.brokers.isEmpty || !delta.removedBrokers.isEmpty {
@@ -98,8 +99,9 @@ package final class ClusterDuties: Sendable {
 
     // MARK: A planned stop
 
-    /// Tells the cluster that this node stops, and hands over what it leads, the metadata last;
-    /// returns once others lead, or when the time for that is over.
+    /// Announces the shutdown and transfers this node's leaderships, the metadata's last.
+    ///
+    /// It returns once other nodes lead, or after a timeout.
     package func leave() async {
         await balance.stop()
         if let network, network.peers.table.list.hasRemoved(network.directoryID) { return }

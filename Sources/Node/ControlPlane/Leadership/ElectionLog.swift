@@ -3,7 +3,7 @@ import Partitions
 import Platform
 import Synchronization
 
-/// Logs each leader of the metadata, and the elections of partitions in sum.
+/// Logs each metadata leader, and a summary of partition elections.
 package final class ElectionLog: PartitionObserver {
     /// A failure moves many leaderships within this time.
     private static let period = Int64.seconds(2)
@@ -19,7 +19,7 @@ package final class ElectionLog: PartitionObserver {
         leaderless = LastingCondition(clock: loop.clock)
     }
 
-    /// A replica of this node has learned who leads; on any loop.
+    /// A replica of this node has learned of a leader; called on any loop.
     package func leaderChanged(of partition: Partition, to leader: KnownLeader) {
         guard partition.groupID != MetadataPartition.groupID else {
             return metadataLeaderChanged(to: leader)

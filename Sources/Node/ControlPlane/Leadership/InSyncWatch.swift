@@ -2,32 +2,33 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Which voters of a group are in sync, as its leader sees it from one look to the next.
+/// Tracks a group's in-sync voters across the leader's periodic checks.
 ///
-/// A replica has caught up when it answers and has all that the leader had at the look before; it
-/// stays in sync for a while without that, so that load does not make it come and go. That does not
-/// hold for one whose node was away since, nor for one that needs a snapshot: those lag until they are
-/// seen to have caught up.
+/// A replica has caught up when it responds and has everything that the leader had at the previous
+/// check. It stays in sync for a grace period without catching up, so that load does not make it
+/// flap. A replica gets no grace period if its node has been away since, or if it needs a snapshot:
+/// it lags until it is seen to have caught up.
 struct InSyncWatch {
     private static let timeout = Int64.seconds(2)
 
-    /// The end of the leader's log at the last look.
+    /// The end of the leader's log at the last check.
     private var mark: LogIndex
-    /// Those in sync, and when each had last caught up.
+    /// The in-sync replicas, and when each last caught up.
     private var caughtUp: [(id: ReplicaID, at: Int64)] = []
-    /// Whether every voter whose node is linked had everything at the last look: of the others
-    /// nothing is to be learnt before their node is back.
+    /// Whether every voter on a linked node had the whole log at the last check.
+    ///
+    /// Nothing can be learned about the other voters until their nodes are back.
     private var isComplete = false
 
-    /// Goes on from those that were in sync under the leader before, who have a while to show it.
+    /// Starts with the previous leader's in-sync replicas, which get a grace period to catch up.
     init(mark: LogIndex, inSync: [ReplicaID], at now: Int64) {
         self.mark = mark
         caughtUp = inSync.map { ($0, now) }
     }
 
-    /// The voters in sync now, by rising id; the leader is one of them.
+    /// Returns the in-sync voters, including the leader, sorted by id.
     ///
-    /// `cameBack` tells when the node of a replica last was there again, after it was not.
+    /// `cameBack` returns when a replica's node last returned from an absence.
     mutating func update(
         _ status: RaftStatus,
         linked peers: PeerView,
@@ -58,10 +59,10 @@ struct InSyncWatch {
         return current.map(\.id).sorted()
     }
 
-    /// Whether another look could tell nothing new while the leader's log ends at `last`.
+    /// Whether another check would find nothing new while the leader's log ends at `last`.
     func hasSeenAll(through last: LogIndex) -> Bool { isComplete && mark == last }
 
-    /// The members, learners too, that had all the leader had at the last look.
+    /// Returns the members, including learners, that have all the leader had at the last check.
     func caughtUp(_ status: RaftStatus, linked peers: PeerView) -> [ReplicaID] {
         status.peers.filter {
             $0.id == status.id || peers.isLinked($0.id) && hasCaughtUp($0)

@@ -5,14 +5,14 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// What this node does for the groups that it leads on one loop: watches how far their replicas
-/// are, changes their members as the metadata wants them, and hands them over.
+/// The leader's work for one loop's groups: tracks in-sync replicas, changes membership as the
+/// metadata requires, and transfers leadership.
 ///
-/// It looks at all of them twice a second and when nodes come or go, and soon at those that it has
-/// just begun to lead or whose members change. A group whose replicas all have everything, but for
-/// those of dead nodes, is passed over, and while all of those are silent nothing is looked at.
+/// It checks all groups twice a second and when nodes come or go, and checks sooner those that it
+/// has just begun to lead or whose members are changing. It skips a group whose replicas on live
+/// nodes all have the whole log, and runs no checks while all groups are such and quiesced.
 actor LeaderDuties: LoopActor {
-    /// What is to be told of one look at the groups.
+    /// The results of one check of the groups, to be reported to the metadata.
     struct Findings: Sendable {
         var leaderships: [GroupLeadership] = []
         var members: [GroupMembersReport] = []
@@ -22,17 +22,17 @@ actor LeaderDuties: LoopActor {
         let term: Term
         let since: Int64
         var watch: InSyncWatch
-        /// Whether the metadata was told of those that the table has in sync.
+        /// Whether the in-sync replicas in the table were reported to the metadata.
         var isVerbose = false
     }
 
     private static let interval = Int64.milliseconds(500)
     private static let soon = Int64.milliseconds(100)
-    /// How long a report of members has to take effect before it is made again.
+    /// How long a membership report has to take effect before it is repeated.
     private static let reportTimeout = Int64.seconds(2)
-    /// How long a group is led before leadership is spread by handing it over.
+    /// The minimum time for which a group is led before balancing transfers it.
     private static let stay = Int64.seconds(10)
-    /// Leaderships that are on their way to others at a time, in a planned stop.
+    /// The maximum number of concurrent leadership transfers during a planned stop.
     private static let concurrentHandovers = 64
 
     nonisolated let loop: EventLoop
@@ -45,9 +45,9 @@ actor LeaderDuties: LoopActor {
     private var led: [UInt64: Led] = [:]
     /// Groups whose members are to change.
     private var moving: Set<UInt64> = []
-    /// Groups that were not looked at since they are led here.
+    /// Groups that have not been checked since this node began to lead them.
     private var begun: Set<UInt64> = []
-    /// When all are looked at.
+    /// When the next check of all groups is due.
     private var allDue = Int64.min
     /// When the members of a group were last reported, and of which revision.
     private var reported: [UInt64: (revision: Int32, at: Int64)] = [:]
@@ -69,7 +69,7 @@ actor LeaderDuties: LoopActor {
         self.report = report
     }
 
-    // MARK: What comes
+    // MARK: Events
 
     /// This node has begun to lead a group.
     func leads(_ groupID: UInt64) {
@@ -84,7 +84,7 @@ actor LeaderDuties: LoopActor {
             since: now,
             watch: InSyncWatch(mark: status.commit, inSync: Self.inSync(partition), at: now)
         )
-        // A move that was taken back after it was carried out is known to nobody but the group.
+        // Only the group itself knows of a move that was cancelled after it was carried out.
         if let assignment = partition?.assignment,
             assignment.isMoving || GroupMembers(status.membership).lack(assignment.target)
         {
@@ -92,13 +92,13 @@ actor LeaderDuties: LoopActor {
         }
         var findings = Findings()
         examine(groupID, status, &findings)
-        // Those that have not answered yet will have in a moment.
+        // Followers that have not responded yet will do so shortly.
         begun.insert(groupID)
         schedule(after: Self.soon)
         report(findings)
     }
 
-    /// All replicas of one that nobody has led yet: there is nothing that any of them lacks.
+    /// If the partition has never had a leader, all replicas are in sync, since its log is empty.
     private static func inSync(_ partition: MetadataImage.Partition?) -> [ReplicaID] {
         guard let partition else { return [] }
         let known = partition.leadership
@@ -107,27 +107,28 @@ actor LeaderDuties: LoopActor {
         }
     }
 
-    /// Has this be told when nodes come and go and groups wake; until then they are only looked at.
+    /// Subscribes to peer changes and to groups becoming active; until then, groups are only
+    /// polled.
     func follow() {
         manager.onActive = { [weak self] in
             self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: Self.interval) } }
         }
         manager.onPeersChanged = { [weak self] in
-            // Once for all that changed together.
+            // One check covers all simultaneous changes.
             self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: 0) } }
         }
     }
 
-    /// The metadata wants other members of a group, or has taken note of those there are.
+    /// The metadata assigns other members to a group, or has recorded the current ones.
     func assignmentChanged(_ groupID: UInt64) {
         guard led[groupID] != nil else { return }
         led[groupID]?.isVerbose = false
         moving.insert(groupID)
-        // Once for all that changed together.
+        // One check covers all simultaneous changes.
         schedule(after: 0)
     }
 
-    // MARK: Looking
+    // MARK: Checks
 
     private func schedule(after delay: Int64) {
         let deadline = loop.clock.monotonicNanoseconds + delay
@@ -160,19 +161,19 @@ actor LeaderDuties: LoopActor {
                 continue
             }
             let isMoving = moving.contains(groupID)
-            // One that has begun since may have been looked at while other nodes were there.
+            // A newly led group may have been checked while other nodes were linked.
             if !isMoving && !peersChanged && !begun.contains(groupID) && known.isVerbose
                 && known.watch.hasSeenAll(through: replica.lastIndex)
             {
-                // One that is ticked yet could wake unnoticed.
+                // A group that is still ticked could resume work without a notification.
                 if replica.scheduling.isActive { mayRest = false }
                 continue
             }
             mayRest = false
             let status = replica.status
-            // It began anew, and told of it.
+            // A new term has begun, which is announced separately.
             guard status.term == known.term else { continue }
-            // Against the mark of the look before.
+            // Compares with the mark of the previous check.
             if isMoving { advance(groupID, replica, status, &findings) }
             examine(groupID, status, &findings)
         }
@@ -237,7 +238,7 @@ actor LeaderDuties: LoopActor {
             if !assignment.isMoving && members.outgoing.isEmpty { moving.remove(groupID) }
         case .awaitCatchUp: break
         case .change(let learners, let voters, let leaving):
-            // What is in the way now, such as a change under way, will not be at a later look.
+            // An obstacle, such as a change in progress, is temporary; a later check retries.
             _ = try? replica.proposeChange(
                 ConfigurationChange(addLearners: learners, addVoters: voters, remove: leaving)
             )
@@ -246,7 +247,7 @@ actor LeaderDuties: LoopActor {
                 try? replica.transferLeadership(to: ReplicaID(node: first))
             }
         case .report:
-            // What is reported, those who left may delete their part on.
+            // Removed members may delete their replicas because of the report, so it must be final.
             guard replica.settleMembership() else { return }
             let now = loop.clock.monotonicNanoseconds
             if let last = reported[groupID], last.revision == assignment.revision,
@@ -274,9 +275,10 @@ actor LeaderDuties: LoopActor {
 
     // MARK: Handing over
 
-    /// Begins to hand a group over to a replica that has caught up; tells whether it did.
+    /// Begins to transfer a group's leadership to a replica that has caught up; returns whether it
+    /// did.
     ///
-    /// One that has come here only now stays for a while, whoever wanted it so.
+    /// A leadership that has only just arrived stays for a while, whatever brought it here.
     func transfer(_ groupID: UInt64, to target: Int32) -> Bool {
         guard let replica = manager.replica(groupID), replica.isReadyLeader else { return false }
         guard let known = led[groupID],
@@ -295,10 +297,11 @@ actor LeaderDuties: LoopActor {
         }
     }
 
-    /// Hands over what this node leads, if there is anybody to take it; tells how many groups it
-    /// leads yet, or have a new leader that is not known here or to the metadata.
+    /// Transfers this node's leaderships wherever another replica can take them.
     ///
-    /// To be called again until nothing is left. `counts` are the groups that the others lead.
+    /// `left` counts the groups that it still leads, or whose new leader is not yet known here or
+    /// in the metadata; call this again until it is 0. `counts` is the number of groups that each
+    /// other node leads.
     func handOver(
         metadata: Bool,
         _ counts: [Int32: Int]
@@ -341,7 +344,7 @@ actor LeaderDuties: LoopActor {
             || published.current.partition(ofGroup: groupID)?.leadership.leader == nodeID
     }
 
-    /// Not to one that stops as well: it would hand over in turn.
+    /// Excludes a node that is also stopping, since it would have to transfer the leadership again.
     private func mayLead(_ id: ReplicaID) -> Bool {
         let broker = published.current.broker(Int32(truncatingIfNeeded: id.rawValue))
         return broker.map(\.isUsable) ?? true

@@ -3,36 +3,37 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Hands leaderships of this node over until every node leads its share.
+/// Transfers leaderships from this node until every node leads its share.
 ///
-/// Each node looks at the committed metadata and moves what it leads itself. It waits for some
-/// seconds of calm after a broker came or went, moves a few at a time, and leaves a group alone
-/// for a while after it was tried. Nothing is looked at while nothing has changed and every disk has
-/// room.
+/// Each node reads the committed metadata and moves its own leaderships. It waits a few seconds
+/// after a broker came or went, moves a few at a time, and backs off from a group after an attempt.
+/// It runs no checks while nothing has changed and every disk has free space.
 actor LeadershipBalance: LoopActor {
     private static let calm = Int64.seconds(3)
     private static let pause = Int64.milliseconds(500)
-    /// While there is nothing to do but to wait for room on a disk.
+    /// The pause while only waiting for free space on a disk.
     private static let longPause = Int64.seconds(2)
     private static let transfersPerRound = 8
-    /// Doubled each time the same group comes back, as from a node that cannot read all of it.
+    /// The backoff after a transfer, doubled each time the group's leadership returns, for example
+    /// from a node that cannot read the whole log.
     private static let rest = Int64.seconds(10)
     private static let longestRest = Int64.seconds(3_600)
-    /// Of a group that could not be handed over.
+    /// The backoff for a group that could not be transferred.
     private static let shortRest = Int64.seconds(1)
-    /// Of a group whose preferred leader has trimmed its replica.
+    /// The backoff for a group whose preferred leader has trimmed its replica.
     private static let trimmedRest = Int64.seconds(60)
 
     nonisolated let loop: EventLoop
 
-    /// What a look at the committed metadata has found.
+    /// The result of one check of the committed metadata.
     private struct Finding: Sendable {
         /// Whether every partition has its preferred leader.
         let isSettled: Bool
         let transfers: [LeaderBalance.Transfer]
-        /// What this node should lead in place of one that is fenced, lives, and may not know.
+        /// Leaderships that this node should take from a running node that may not know it is
+        /// fenced.
         let claims: [LeaderBalance.Transfer]
-        /// Whether a disk has no room: when it has again, nobody says so.
+        /// Whether a disk is full; this needs polling, since no event reports free space.
         let hasFullDisk: Bool
     }
 
@@ -43,13 +44,13 @@ actor LeadershipBalance: LoopActor {
     private let worker: Worker
     private var calmFrom: Int64 = 0
     private var hasNews = true
-    /// Whether the last look found every partition with its preferred leader.
+    /// Whether the last check found every partition with its preferred leader.
     private var isSettled = false
     private var isRunning = false
     private var isEnabled = false
     /// When groups that were tried may be tried again.
     private var resting: [UInt64: Int64] = [:]
-    /// How long each of those that were handed over rests the next time.
+    /// The next backoff for each group that was transferred.
     private var rests: [UInt64: Int64] = [:]
 
     init(_ moves: LeadershipMoves, duties: [LeaderDuties], worker: Worker) {
@@ -66,7 +67,7 @@ actor LeadershipBalance: LoopActor {
         begin()
     }
 
-    /// What may have made leadership uneven, or a replica able to lead.
+    /// Notes a change that may have unbalanced leadership or made a replica able to lead.
     func changed(_ delta: MetadataDelta) {
         if !delta.brokers.isEmpty || !delta.removedBrokers.isEmpty {
             calmFrom = loop.clock.monotonicNanoseconds + Self.calm
@@ -97,7 +98,7 @@ actor LeadershipBalance: LoopActor {
                 await loop.sleep(nanoseconds: calmFrom - now)
                 continue
             }
-            // What comes meanwhile is looked at the next time.
+            // Changes that arrive meanwhile are handled in the next round.
             hasNews = false
             let found = await plan()
             isSettled = found.isSettled
@@ -118,7 +119,7 @@ actor LeadershipBalance: LoopActor {
                 }
                 resting[wanted.groupID] = now + rest
             }
-            // Those that rest, or were one too many, come later; and a full disk will have room.
+            // Check again for groups in backoff or over the round's limit, and for free space.
             if !own.isEmpty || found.hasFullDisk { hasNews = true }
             await loop.sleep(
                 nanoseconds: own.isEmpty && found.hasFullDisk ? Self.longPause : Self.pause
@@ -127,7 +128,7 @@ actor LeadershipBalance: LoopActor {
         isRunning = false
     }
 
-    /// Nodes that can write nothing now are to lead nothing.
+    /// Nodes that cannot write at the moment get no leaderships.
     private func plan() async -> Finding {
         let cluster = moves.cluster
         var all = await cluster.statusOfOthers()

@@ -5,23 +5,23 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// A partition's leadership on its way to another replica, from one look of its leader to the next.
+/// The state of one leadership transfer, which the partition's leader advances step by step.
 ///
-/// A target that keeps up is asked again when it did not take over: the request may have been lost,
+/// A target that keeps up is asked again if it did not take over: the request may have been lost,
 /// or its node slow.
 struct LeadershipHandover {
-    /// Raft gives a transfer up after an election timeout, whatever went wrong: so many are begun.
+    /// Raft aborts a transfer after an election timeout, whatever the cause, so it is retried.
     private static let mostAttempts = 4
-    /// In between proposals are taken.
+    /// The pause between attempts, in which proposals are accepted.
     private static let pause = Int64.milliseconds(100)
 
     private let partition: Partition
     private let target: ReplicaID
     private let deadline: Int64
-    /// The term it is handed over from.
+    /// The term in which the transfer began.
     private let term: Term
     private var attempts = 0
-    /// When Raft was first seen to have given the last attempt up.
+    /// When the last attempt was first seen to be aborted.
     private var gaveUp: Int64?
 
     init(of partition: Partition, to target: ReplicaID, by deadline: Int64) {
@@ -33,7 +33,7 @@ struct LeadershipHandover {
 
     private var replica: PartitionReplica { partition.replica }
 
-    /// What there is to say before anything is begun.
+    /// The result, if it is known before any attempt.
     var refusal: LeadershipTransfer? {
         if target == replica.manager.replicaID { return .alreadyLeader }
         let status = replica.status
@@ -48,7 +48,7 @@ struct LeadershipHandover {
         return nil
     }
 
-    /// Begins an attempt if one is due; what became of the whole, once that is known.
+    /// Begins an attempt if one is due; returns the final result once it is known.
     mutating func step(at now: Int64) -> LeadershipTransfer? {
         let info = replica.info
         if info.leader == target { return .transferred }
@@ -86,10 +86,10 @@ struct LeadershipHandover {
         case giveUp
     }
 
-    /// What to do about an attempt that was given up so long ago.
+    /// Decides the next step, `nanoseconds` after an attempt was aborted.
     ///
-    /// Followers count as active anew after every election timeout: a heartbeat later it is known
-    /// who is.
+    /// Raft resets the followers' activity after every election timeout, and knows it again a
+    /// heartbeat later.
     private func next(after nanoseconds: Int64, _ status: RaftStatus) -> NextStep {
         if attempts == 0 { return .begin }
         guard attempts < Self.mostAttempts, replica.manager.peers.isLinked(target) else {

@@ -8,17 +8,17 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Leaderships that an operator moves: carried out by the node that leads, whoever is asked.
+/// Leadership transfers that an operator requests from any node, and that the leader carries out.
 package struct LeadershipMoves: NodeCallHandler {
     private static let call = NodeCall(
         .transferLeadership,
         request: TransferRequest.layout,
         response: LeadershipTransfer.layout
     )
-    /// Together less than what an admin request may take.
+    /// The transfer and the call must end within the timeout of an admin request.
     private static let transferTimeout = Int64.milliseconds(4_000)
     private static let callTimeout = Int64.milliseconds(4_300)
-    /// How long a partition may be without a leader until that is the answer.
+    /// How long to wait for a leader before responding that the partition has none.
     private static let leaderTimeout = Int64.milliseconds(500)
     private static let pause = Int64.milliseconds(10)
 
@@ -91,7 +91,7 @@ package struct LeadershipMoves: NodeCallHandler {
         }
     }
 
-    /// Asks a node that is fenced for a leadership, which it may not know that nobody is sent to.
+    /// Requests a leadership from a fenced node, which may not know that no client is sent to it.
     func claim(_ wanted: LeaderBalance.Transfer) async -> Bool {
         await ask(wanted.from, wanted.partition, to: wanted.to) == .transferred
     }
@@ -108,7 +108,7 @@ package struct LeadershipMoves: NodeCallHandler {
         return await Self.handOver(id, to: node, on: shard)
     }
 
-    /// Returns once the target leads, or will not.
+    /// Returns once the target leads or the transfer has failed.
     static func handOver(
         _ id: TopicPartition,
         to node: Int32,

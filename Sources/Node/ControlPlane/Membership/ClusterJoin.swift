@@ -40,7 +40,7 @@ package struct ClusterJoin {
             found = stored
             resolved.clusterID = cluster.expectedID ?? properties.clusterID
         } else if let properties, properties.isRegistered {
-            // It would serve as a cluster of its own, and never join.
+            // A standalone node's directory would serve as a cluster of its own, and never join.
             if cluster.expectedID == nil, properties.hasRandomClusterID {
                 throw DataDirectoryError(standalone: path, properties)
             }

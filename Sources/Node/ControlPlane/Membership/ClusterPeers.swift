@@ -4,7 +4,7 @@ import Platform
 import RaftRuntime
 import Synchronization
 
-/// This node's ``PeerTable``, for any thread; answers the member requests of other nodes.
+/// Gives any thread access to this node's ``PeerTable``, and responds to member requests.
 package final class ClusterPeers: MemberService {
     private let state: Mutex<PeerTable>
     private let clock: any Clock
@@ -19,7 +19,7 @@ package final class ClusterPeers: MemberService {
 
     var table: PeerTable { state.withLock { $0 } }
 
-    /// From now on `follower` is told of each change.
+    /// Notifies `follower` of each later change.
     func attach(_ follower: MemberDiscovery) { discovery.withLock { $0.value = follower } }
 
     func update<Result: Sendable>(_ change: (inout PeerTable) -> Result) -> Result {

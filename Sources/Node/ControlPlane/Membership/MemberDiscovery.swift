@@ -8,11 +8,11 @@ import Raft
 import RaftRuntime
 import RaftTransport
 
-/// Keeps the transport on the peers of the ``PeerTable``, and the table current.
+/// Keeps the ``PeerTable`` current, and the transport connected to its peers.
 ///
-/// The table follows the metadata. Besides, the node exchanges member lists with each peer that it
-/// is not linked with. That lets a new node in, brings new members to a node whose metadata is old,
-/// and tells a node that it was removed.
+/// The table follows the metadata. In addition, the node exchanges member lists with each peer that
+/// it is not linked with. The exchange admits a new node, brings new members to a node whose
+/// metadata is old, and notifies a node of its removal.
 package actor MemberDiscovery: LoopActor {
     private static let interval = Int64.seconds(1)
 

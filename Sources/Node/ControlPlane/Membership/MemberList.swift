@@ -69,10 +69,11 @@ extension MemberList.Member: BinaryCodable {
     )
 }
 
-/// What a node sends to one that it is not linked with.
+/// The request that a node sends to a peer that it is not linked with.
 package struct MemberRequest: Sendable, Equatable, BinaryCodable {
     var clusterID: String?
-    /// With a zero directory id before the caller has a directory: it only asks.
+    /// The directory id is zero before the caller has a directory; the request is then only a
+    /// query.
     var caller: MemberList.Member
     /// Whether it was started with `join`.
     var isJoining: Bool
@@ -102,9 +103,9 @@ package enum MemberResponse: Sendable, Equatable, BinaryCodable {
     ]).ignoringTrailingBytes
 }
 
-/// What a node that joins needs to know; also the content of the file `members`.
+/// The information that a joining node needs; also the content of the file `members`.
 ///
-/// The file has a CRC-32C before it.
+/// The file begins with a CRC-32C.
 package struct ClusterDescription: Sendable, Equatable, BinaryCodable {
     package static let fileName = "members"
 

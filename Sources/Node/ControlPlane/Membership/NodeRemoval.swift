@@ -6,14 +6,15 @@ import Platform
 import RaftRuntime
 import Security
 
-/// Nodes whose disk an operator gives up, and nodes that are not to come back.
+/// Replaces, drains and removes nodes at an operator's request.
 package struct NodeRemoval: Sendable {
-    /// Less than what an admin request may take.
+    /// Shorter than the timeout of an admin request.
     private static let timeout = Int64.milliseconds(4_000)
     private static let pause = Int64.milliseconds(20)
 
     private let cluster: ClusterState
-    /// In whose name the metadata is changed; `nil` for the admin port, which has authorized it.
+    /// The client on whose behalf the metadata is changed; `nil` for the admin port, which has
+    /// authorized the request.
     package var client: ClientIdentity?
 
     package init(cluster: ClusterState) { self.cluster = cluster }
@@ -26,8 +27,8 @@ package struct NodeRemoval: Sendable {
         return await write(.replaceBroker(id: id, directoryID: directoryID))
     }
 
-    /// Its vote on the metadata goes first: while it has one, a node that is not there counts
-    /// wherever a majority is asked for.
+    /// Removes the node as a metadata voter first, since an absent voter counts towards the quorum
+    /// size.
     package func removeNode(_ id: Int32) async -> NodeFarewell {
         guard image.broker(id) != nil else { return .unknownNode }
         let isMovingKept = await drainKeptReplicas(of: id)
@@ -55,9 +56,10 @@ package struct NodeRemoval: Sendable {
         return await write(.unregisterBroker(id: id))
     }
 
-    /// Waits a while for a node's last replicas to move, if they are kept ones, which only a drain moves.
+    /// Waits briefly for a node's last replicas to move, if they belong to kept topics, which only
+    /// a drain moves.
     ///
-    /// - Returns: Whether they are, and the node drains.
+    /// - Returns: Whether only such replicas remained and the node is draining.
     private func drainKeptReplicas(of id: Int32) async -> Bool {
         let image = image
         guard let known = image.broker(id), known.isDraining || known.isFenced,
@@ -102,7 +104,7 @@ package struct NodeRemoval: Sendable {
         }.value
     }
 
-    /// Whether it votes on the metadata, or is to, as far as this node has its log.
+    /// Whether the node is a metadata voter or learner, according to this node's copy of the log.
     private func isInQuorum(_ id: Int32) async -> Bool {
         guard let group = await cluster.metadata.view().group else { return true }
         return GroupMembers(group.membership).contains(id)

@@ -16,7 +16,7 @@ package final class PeerReleases: Sendable {
 
     package init() {}
 
-    /// By node id, of those that are heard and say.
+    /// Returns the release of each live peer that responds, by node id.
     package func all(livePeers: [Int32: UInt64], _ calls: (any NodeCalls)?) async -> [Int32: String]
     {
         var versions: [Int32: String] = [:]

@@ -65,7 +65,7 @@ struct PeerTable: Sendable {
         return Dictionary(uniqueKeysWithValues: asked.map { (ReplicaID(node: $0.key), $0.value) })
     }
 
-    /// Whether the list says more than the configuration, and so is worth a file.
+    /// Whether the list has more information than the configuration, and so needs a file.
     var exceedsConfiguration: Bool {
         !list.removed.isEmpty || !settings.seeds.isEmpty
             || list.members.contains { member in !settings.nodes.contains { $0.id == member.id } }
@@ -88,10 +88,10 @@ struct PeerTable: Sendable {
         )
     }
 
-    /// Whether this node may begin as a founder, after the nodes `agreeing` have said so.
+    /// Whether this node may begin as an initial voter, after the nodes `agreeing` have agreed.
     ///
-    /// Other empty nodes say so too. Once a cluster is known, that leaves only a founder that comes
-    /// late: its id was never registered, and a member agrees.
+    /// Other empty nodes agree too. So once a cluster is known, only a late initial voter
+    /// qualifies: its id was never registered, and a member agrees.
     func mayFound(agreeing: [Int32]) -> Bool {
         guard list.version > 0 else { return true }
         return list.member(own.id) == nil && !list.removed.contains { $0.id == own.id }
@@ -109,7 +109,7 @@ struct PeerTable: Sendable {
 
     /// Takes the list of this node's own metadata, unless it is older than a peer's.
     ///
-    /// One of the same version may differ in what was given up.
+    /// A list of the same version may differ in which directories were given up.
     mutating func follow(_ image: MetadataImage) {
         let isNamed = image.broker(own.id)?.registration.directoryID == own.directoryID
         isRegistered = isRegistered || isNamed
@@ -133,7 +133,7 @@ struct PeerTable: Sendable {
         candidates = candidates.filter { $0.value.expires > now }
     }
 
-    /// An exchange with the node at this address has ended, however.
+    /// Records that an exchange with this address has ended, whatever its result.
     mutating func markAsked(_ address: SocketAddress) {
         let all = addresses
         unasked = unasked.filter { all[$0] != address }
@@ -157,7 +157,7 @@ struct PeerTable: Sendable {
                     + " check the nodes' addresses, or join with an empty data.dir"
             )
         }
-        // The second: it joined after the metadata that a recovery kept.
+        // A caller is dropped if it joined after the metadata that a recovery kept.
         if list.hasRemoved(caller.directoryID) || isDropped(caller, since: request.list) {
             return .removed
         }

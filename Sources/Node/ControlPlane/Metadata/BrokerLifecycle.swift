@@ -47,9 +47,9 @@ package struct BrokerLifecycle: MetadataObserver {
         }
     }
 
-    /// Whether an earlier life of this node is registered: its word was longer on its way.
+    /// Whether an earlier incarnation of this node is registered, because its request was delayed.
     ///
-    /// Nobody would ever hear that life again, and the node would stay fenced.
+    /// That incarnation sends no more heartbeats, so the node would stay fenced.
     private func isOutrun(in brokers: [MetadataImage.Broker]) -> Bool {
         guard let known = brokers.first(where: { $0.id == registration.id })
         else { return false }
@@ -71,7 +71,7 @@ package struct BrokerLifecycle: MetadataObserver {
         }
     }
 
-    /// Tells the cluster that this node is about to stop; gives up when that takes too long.
+    /// Notifies the cluster that this node is about to stop; gives up after the timeout.
     static func announceShutdown(
         in metadata: isolated MetadataService,
         within nanoseconds: Int64

@@ -6,12 +6,12 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Which brokers are alive, as the leader of the metadata hears their beats; fences those that are
-/// silent and takes them back.
+/// On the metadata leader, fences brokers whose heartbeats stop, and unfences them when they
+/// return.
 ///
-/// A broker is back once it answers a recent beat. To hear it is not enough: beats that a partition
-/// held up arrive when their process is long gone, and would take back an operator's word that its
-/// disk is lost.
+/// A broker is back once it responds to a recent heartbeat. Receiving its heartbeats is not enough:
+/// those delayed by a network partition can arrive long after their process is gone, and would
+/// cancel an operator's declaration that its disk is lost.
 package actor BrokerWatch: LoopActor, MetadataObserver {
     private static let leastInterval = Int64.milliseconds(100)
 
@@ -19,20 +19,20 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
 
     private let nodeID: Int32
     private let incarnation: KafkaUUID
-    /// Nanoseconds from one look to the next.
+    /// Nanoseconds between checks.
     private let interval: Int64
     private weak let metadata: MetadataService?
     private let network: ClusterNetwork
     private let voters: MetadataVoters
     private let manager: RaftReplicaManager
-    /// Looks since this node began to lead; a broker has so many to be heard.
+    /// Checks since this node began to lead; brokers have `graceChecks` to send a heartbeat.
     private var looks = 0
     private var isWatching = false
-    /// Times this node began or ceased to lead; looks planned before count no more.
+    /// Counts this node's leadership changes, to invalidate checks that were scheduled earlier.
     private var reign = 0
     private static let graceChecks = 20
 
-    /// Looks as often as beats come: what is heard does not change more often.
+    /// Checks once per heartbeat interval, since liveness does not change more often.
     package init(_ metadata: MetadataService, network: ClusterNetwork) {
         loop = metadata.loop
         nodeID = network.nodeID
@@ -99,7 +99,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
         if planned == reign { schedule() }
     }
 
-    /// Whether the process that registered is heard, not another under its id.
+    /// Whether heartbeats arrive from the registered process, rather than another with its node id.
     static func isResponsive(_ broker: MetadataImage.Broker, _ livePeers: [Int32: UInt64]) -> Bool {
         guard let incarnation = livePeers[broker.id] else { return false }
         return broker.registration.incarnation == NodeIncarnation.id(of: incarnation)

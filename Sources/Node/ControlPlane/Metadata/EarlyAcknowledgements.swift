@@ -6,15 +6,15 @@ import Platform
 package enum MetadataAcknowledgement: Sendable {
     /// Once a majority has synced it.
     case quorum
-    /// Once its leader has, where losing it again would harm nobody who believed in it.
+    /// Once the leader has synced it, if losing it would not harm a client that relied on it.
     case leader
 }
 
-/// What a leader has acknowledged before it was committed, until that is known to be kept or lost.
+/// Tracks changes that a leader acknowledged before their commit, until they are kept or lost.
 ///
-/// A batch of the metadata is told by its offset and the term it was written in: the log of no
-/// other leader has the two together. So whichever batch is committed at the offset says what
-/// became of it, however many leaders later.
+/// A metadata batch is identified by its offset and term, since no other leader's log has the same
+/// pair. So the batch that is committed at that offset shows the outcome, however many leaders
+/// later.
 struct EarlyAcknowledgements {
     private struct Batch {
         let offset: Int64
@@ -43,7 +43,7 @@ struct EarlyAcknowledgements {
         underWay.set(open.count)
     }
 
-    /// A batch is committed; returns how many changes are lost by it.
+    /// Notes a committed batch; returns how many acknowledged changes it shows to be lost.
     mutating func committed(_ batch: RecordBatch) -> Int {
         settle(below: batch.nextOffset.rawValue) {
             $0.offset == batch.baseOffset.rawValue
@@ -51,7 +51,8 @@ struct EarlyAcknowledgements {
         }
     }
 
-    /// A snapshot has taken the place of the log up to an offset: what it holds cannot be told.
+    /// A snapshot has replaced the log below `end`; the outcome of changes there is unknown, so
+    /// they count as lost.
     mutating func replaced(below end: Int64) -> Int { settle(below: end) { _ in false } }
 
     private mutating func settle(below end: Int64, isKept: (Batch) -> Bool) -> Int {
@@ -66,11 +67,12 @@ struct EarlyAcknowledgements {
 }
 
 extension MetadataCommand {
-    /// Whether it may be acknowledged before it is committed.
+    /// Whether the command may be acknowledged before it is committed.
     ///
-    /// Nothing is done for a topic, a partition or a configuration before its record is committed,
-    /// so one that is lost was never there. What others act on at once and cannot take back waits
-    /// for the majority: producer ids, registrations, terms and members, removals, access rules.
+    /// A change to a topic, a partition or a configuration has no effect before its record is
+    /// committed, so losing it leaves no trace. Results that others act on at once and irreversibly
+    /// wait for the majority: producer ids, registrations, terms and members, removals, access
+    /// rules.
     var mayBeAcknowledgedEarly: Bool {
         switch request {
         case .createTopics, .createPartitions, .alterTopicConfigs, .alterBrokerConfigs,
@@ -84,7 +86,7 @@ extension MetadataCommand {
         }
     }
 
-    /// Whether something grows by it.
+    /// Whether the command leads to more use of disk space.
     var consumesSpace: Bool {
         switch request {
         case .createTopics, .createPartitions, .allocateProducerIDs, .link(.addTopics),

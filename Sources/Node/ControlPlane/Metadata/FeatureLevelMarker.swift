@@ -28,7 +28,7 @@ package struct FeatureLevelMarker: Sendable {
         self.worker = worker
     }
 
-    /// Stores the level of now, then each later one in the background, up to `supported`.
+    /// Stores the current level, then each later one in the background, up to `supported`.
     package func follow(
         _ stored: DirectoryProperties,
         upTo supported: FeatureLevel,
@@ -45,7 +45,7 @@ package struct FeatureLevelMarker: Sendable {
         }
     }
 
-    /// What the file holds afterwards; `nil` if it cannot be written.
+    /// Returns the file's new content; `nil` if it cannot be written.
     private func update(_ stored: DirectoryProperties) async -> DirectoryProperties? {
         var changed = stored
         let image = published.current

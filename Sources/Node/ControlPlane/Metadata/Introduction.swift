@@ -2,14 +2,15 @@ import Bytes
 import KafkaMessages
 import Raft
 
-/// What the cluster knows of a node that starts without a log of the metadata.
+/// The cluster's response to a node that starts without a metadata log.
 struct Introduction: Sendable, BinaryCodable {
-    /// The data directory it counts with; zero if it is new, or may be replaced.
+    /// The node's registered data directory; zero if the node is new or may be replaced.
     var directory = KafkaUUID.zero
-    /// The term of whoever tells: the node may have voted up to there, on a disk that is gone.
+    /// The responder's term: the node may have voted up to that term, on a disk that is gone.
     var term = Term.zero
-    /// How far the metadata has come, and with it all that the node may have promised before; `nil`
-    /// for one that may found the cluster with the others.
+    /// The metadata's commit index, which covers everything that the node may have acknowledged.
+    ///
+    /// It is `nil` for a node that may form the cluster with the others.
     var end: LogIndex?
 
     static let layout = Layout(

@@ -1,12 +1,12 @@
 import ClusterMetadata
 import Platform
 
-/// Tells the metadata which partitions this node leads, which replicas are in sync and who belongs
-/// to the groups, for those who are not of them.
+/// Reports this node's leaderships, in-sync replicas and group members to the metadata, for nodes
+/// outside those groups.
 ///
-/// One report is under way at a time, and the next begins a little later: what changes meanwhile
-/// goes into it. Each is a write of the metadata, and when many topics are made there would be one
-/// for every partition. What changes alone is told at once.
+/// One report is in flight at a time, and the next begins after a short pause and batches the
+/// changes since. Each report is a metadata write, and creating many topics would otherwise cause
+/// one per partition. An isolated change is reported at once.
 actor LeadershipReports: LoopActor {
     private static let pause = Int64.milliseconds(100)
     private static let rest = Int64.milliseconds(50)
@@ -42,7 +42,7 @@ actor LeadershipReports: LoopActor {
         isRunning = false
     }
 
-    /// What is not taken is found and reported again by whoever leads the group.
+    /// If the write fails, the group's leader finds and reports the change again.
     private func reportMembers() async {
         guard !members.isEmpty else { return }
         let reports = members.values.sorted { $0.groupID < $1.groupID }
@@ -62,7 +62,7 @@ actor LeadershipReports: LoopActor {
             )
             try response.requireDone()
         } catch {
-            // Newer reports of the same groups stand.
+            // Newer reports of the same groups take precedence.
             for report in reports where due[report.groupID] == nil {
                 due[report.groupID] = report.leadership
             }

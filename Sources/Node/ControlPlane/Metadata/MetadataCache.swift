@@ -3,7 +3,7 @@ import KafkaMessages
 import NodeCore
 import Partitions
 
-/// What this node knows of the cluster without asking: topics, their leaders and their shards.
+/// This node's local view of the topics, their leaders and their shards.
 package final class MetadataCache: Sendable {
     package let nodeID: Int32
     package let published: PublishedImage
@@ -35,20 +35,21 @@ package final class MetadataCache: Sendable {
         published.read { $0.group(of: topic, index) }
     }
 
-    /// Who leads a partition, and in which epoch: this node as it knows itself, others as they said.
+    /// Returns a partition's leader and epoch: local state for this node, reported state for
+    /// others.
     package func leadership(
         of partition: MetadataImage.Partition,
         in image: MetadataImage
     ) -> (leader: Int32, epoch: Int32)? {
         if let epoch = leaders.epoch(of: partition.groupID) { return (nodeID, epoch) }
         let view = image.clientView(of: partition)
-        // A report of this node's own is out of date: it does not lead.
+        // Metadata that names this node is out of date, since it does not lead.
         return view.leader < 0 || view.leader == nodeID ? nil : (view.leader, view.leaderEpoch)
     }
 
-    /// Who leads a partition, if it is another node.
+    /// Returns a partition's leader, if that is another node.
     package func otherLeader(of partition: MetadataImage.Partition) -> Int32? {
-        // A replica on this node knows, and spares the copy of the image.
+        // A local replica knows the leader, which avoids copying the image.
         let leader =
             leaders.leader(of: partition.groupID)?.id ?? leaders.leader(of: partition, in: image)
         return leader == nodeID ? nil : leader

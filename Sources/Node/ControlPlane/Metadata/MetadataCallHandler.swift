@@ -8,7 +8,7 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// What other nodes ask of the metadata's leader.
+/// Handles the calls that other nodes make to the metadata leader.
 package final class MetadataCallHandler: NodeCallHandler {
     static let introductionCall = NodeCall(
         .introduce,
@@ -29,7 +29,7 @@ package final class MetadataCallHandler: NodeCallHandler {
     private weak let network: ClusterNetwork?
     /// Whether this node starts without a log of the metadata.
     private let isNew: Bool
-    /// The data directories of nodes that started without a log, since they are heard here.
+    /// The data directories of nodes that started without a log, as seen by this process.
     private let newDirectories = Mutex<[Int32: KafkaUUID]>([:])
 
     package init(_ metadata: MetadataService, network: ClusterNetwork, isNew: Bool) {
@@ -103,17 +103,17 @@ package final class MetadataCallHandler: NodeCallHandler {
         return await QuorumDescription.confirmed(in: metadata)?.encoded() ?? notLeading
     }
 
-    /// What a node is told that has no log of the metadata; `nil` if that is not known now.
+    /// Returns the response to a node without a metadata log; `nil` if it cannot be determined yet.
     private func introduction(
         to node: Int32,
         _ directoryID: KafkaUUID,
         in metadata: isolated MetadataService
     ) async -> Introduction? {
-        // A node without a log has promised nothing before its group is started.
+        // A node without a log has given no vote or acknowledgement before its group is started.
         guard let partition = metadata.partition else { return isNew ? Introduction() : nil }
-        // One that began in this life, or has acknowledged nothing yet, knows of no promise if it has
-        // heard the asking node with this directory alone. It may wait for that node's voice, so
-        // without a leader it must not wait to answer.
+        // A replica that was created in this incarnation, or has acknowledged nothing yet, knows of
+        // no earlier vote or acknowledgement if it has seen the caller only with this directory. An
+        // election may need the caller's vote, so it must respond without waiting for a leader.
         let isEmpty = isNew || partition.replica.walStorage?.isAsFounded == true
         if isEmpty, newDirectories.withLock({ $0[node] }) == directoryID, metadata.leader == nil,
             metadata.pipeline.committed.brokers.isEmpty
@@ -124,7 +124,8 @@ package final class MetadataCallHandler: NodeCallHandler {
         return introduction(to: image.broker(node), node, in: partition.replica.info)
     }
 
-    /// `nil` while it is a member yet whose disk was given up: it is about to be taken out.
+    /// Returns `nil` while a node whose disk was given up is still a member; it is about to be
+    /// removed.
     private func introduction(
         to broker: MetadataImage.Broker?,
         _ node: Int32,

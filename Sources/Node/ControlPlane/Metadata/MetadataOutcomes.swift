@@ -2,7 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 
 extension MetadataResult {
-    /// Why it is not the answer that was hoped for.
+    /// The error for a result other than the expected one.
     package var failure: MetadataError {
         switch self {
         case .refused(let outcome): MetadataError(outcome)
@@ -17,7 +17,7 @@ extension MetadataResult {
         }
     }
 
-    /// The one outcome of a command with one part.
+    /// Throws unless every outcome is a success; for a command with one part.
     package func requireDone() throws(MetadataError) {
         if case .outcomes(let outcomes) = self, outcomes.allSatisfy({ $0.code == .none }) { return }
         throw failure

@@ -6,7 +6,7 @@ import Partitions
 import Platform
 import RaftRuntime
 
-/// The metadata as of now, on whatever node: the leader is asked how far to wait.
+/// Linearizable reads of the metadata on any node: the leader supplies the position to wait for.
 extension MetadataService {
     package func linearizableImage() async throws(MetadataError) -> MetadataImage {
         let deadline = clock.monotonicNanoseconds + Self.timeout
@@ -33,7 +33,8 @@ extension MetadataService {
         return pipeline.committed
     }
 
-    /// Returns once all that was committed before is applied here; false if that cannot be told.
+    /// Returns once everything committed before the call is applied here; false if that cannot be
+    /// confirmed.
     package func isCurrent() async -> Bool { (try? await linearizableImage()) != nil }
 
     /// Waits until a majority has confirmed that this node leads.

@@ -10,10 +10,11 @@ import RaftRuntime
 import Security
 import WriteAheadLog
 
-/// The cluster's metadata on this node: decides while it leads Raft group 0, asks the leader while
-/// it does not, and lets the node follow what is committed.
+/// The cluster's metadata on this node.
 ///
-/// Group 0 is the partition `__chronik_metadata`-0. Only committed records change the image.
+/// It decides commands while it leads Raft group 0, forwards them to the leader otherwise, and
+/// publishes committed changes to the node. Group 0 is the partition `__chronik_metadata`-0. Only
+/// committed records change the image.
 package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, ReplicatedState {
     package static let timeout = Int64.seconds(30)
     package static let pause = Int64.milliseconds(20)
@@ -25,31 +26,31 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     package nonisolated let shard: PartitionShard
     private let wal: GroupCommitWAL
     let nodeID: Int32
-    /// Of this process; see `NodeIncarnation`.
+    /// The incarnation of this process; see `NodeIncarnation`.
     package nonisolated let incarnation: UInt64
     private let published: PublishedImage
     let clock: any Clock
     private var generator: SeededGenerator
     private(set) var pipeline: DecisionPipeline
-    /// What was told last, while something is applied and not told of yet; nobody who waits for
-    /// that goes on before.
+    /// The last published image, while applied changes are unpublished; waiters resume only after
+    /// publication.
     private var unpublished: MetadataImage?
     private(set) var partition: Partition?
-    /// How the leader is asked; `nil` in a cluster of one.
+    /// Sends calls to the leader; `nil` on a standalone node.
     private(set) var network: (any NodeCalls)?
     private var owner: (any MembershipObserver)?
-    /// The other nodes, the next first that is asked while this one has no part in the group.
+    /// The other nodes, in the order in which they are asked while this node is not a group member.
     private var others: [Int32] = []
-    /// When this node was last taken in as a broker, in nanoseconds of the monotonic clock.
+    /// When this node last registered as a broker, in nanoseconds of the monotonic clock.
     private var registeredAt: Int64 = 0
-    /// Decisions without records of their own, and reads: until so much is settled or applied.
+    /// Reads, and decisions without records, that wait for a position to be settled or applied.
     private var waiting: [Waiting] = []
     private var producerIDs: Range<Int64> = 0..<0
-    /// Told, in order, of what the node must follow.
+    /// Receives each change that the node must act on, in order.
     private var follow: ((MetadataDelta) -> Void)?
     private var unreadable: UnreadableMetadata?
     private var observers: [any MetadataObserver] = []
-    /// What this node registered as; 0 before that.
+    /// The epoch of this node's registration; 0 before it registers.
     private(set) var brokerEpoch: Int64 = 0
     package nonisolated let authorizer: Authorizer
     let log = Logger("metadata")
@@ -106,7 +107,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         let configuration = EffectiveTopicConfiguration { key in
             switch key.name {
             case "max.message.bytes": "67108864"
-            // What a snapshot stands for goes by whole segments.
+            // The log below a snapshot is deleted in whole segments.
             case "segment.bytes": "16777216"
             default: key.defaultValue
             }
@@ -123,11 +124,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             state: self
         )
         partition = try await shard.start(start)
-        // Without metadata no topic is deleted to make room.
+        // Freeing space by deleting a topic needs a metadata write.
         partition?.replica.writeKind = .metadata
     }
 
-    /// What is committed now; what changes from then on is handed to `follow`.
+    /// Returns the committed image, and passes each later change to `follow`.
     package func onChange(_ follow: @escaping @Sendable (MetadataDelta) -> Void) -> MetadataImage {
         notifyApplied()
         self.follow = follow
@@ -176,7 +177,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
     }
 
-    /// Has the node ended: it must not serve with users and ACLs that it can no longer update.
+    /// Ends the node, which must not serve with users and ACLs that it cannot update.
     func halt(because error: UnreadableMetadata) {
         // Before the log is open, `start` throws the error.
         guard partition != nil else { return }
@@ -209,10 +210,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
     }
 
-    /// The image of the whole log; another log may have been followed before.
+    /// Replaces the state with the image of the whole log, which may differ from the log followed
+    /// before.
     func startOver(with image: MetadataImage) {
         partition = replicatedLog.partition
-        // Whoever is told of a topic may ask another node for it next.
+        // A client that learns of a topic may ask another node for it next.
         partition?.replica.messenger.sendsCommitsAtOnce = true
         if pipeline.isLeading { leadershipChanged(nil) }
         notifyApplied()
@@ -239,8 +241,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         )
     }
 
-    /// Tells of all that was applied since it was last told: once for a whole turn of the loop,
-    /// as it takes a look at the differences between two images.
+    /// Publishes all changes applied since the last call.
+    ///
+    /// It runs once per turn of the loop, because it has to compare two images.
     package func notifyApplied() {
         guard let before = unpublished else { return }
         unpublished = nil
@@ -310,14 +313,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     var isLeading: Bool { pipeline.isLeading }
 
-    /// What has taken this node's replica of the metadata offline.
+    /// The error that took this node's metadata replica offline.
     package var fault: (any Error)? { partition?.fault }
 
     var hasFailed: Bool { fault != nil }
 
-    /// Who leads the metadata, as far as this node knows.
+    /// The metadata leader, as far as this node knows.
     ///
-    /// A replica that has failed learns nothing more, of the metadata neither.
+    /// It is `nil` once the replica has failed, since it then receives no updates.
     package var leader: Int32? {
         guard let partition, !partition.hasFailed else { return nil }
         return pipeline.isLeading
@@ -418,19 +421,22 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
     }
 
-    /// No leader speaks to a node that is no member yet, or was given up while it was down and does
-    /// not know: one of the others may be it.
+    /// Picks the next node to try as the leader.
+    ///
+    /// No leader contacts a node that is not a member yet, or that was given up while it was down
+    /// and does not know it.
     private func nextToAsk() -> Int32? {
         guard let replica = partition?.replica, !others.isEmpty,
             brokerEpoch == 0 || !GroupMembers(replica.info.membership).contains(nodeID)
         else { return nil }
         others.append(others.removeFirst())
-        // A copy of this node at another address hears nobody, and must not register in its place.
+        // A copy of this node at another address receives no heartbeats, and must not register in
+        // its place.
         return others.last.flatMap { network?.livePeers[$0] == nil ? nil : $0 }
     }
 
     func decide(_ command: MetadataCommand) async -> MetadataAttempt {
-        // What is left of a full disk is for what makes room on it.
+        // The last space on a full disk is reserved for commands that free space.
         if command.consumesSpace, wal.pressure.admission(of: .internalRecord) == .refuse {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
@@ -454,7 +460,8 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
     }
 
-    /// Decides here, and waits until that is committed, or if that suffices, on this node's disk.
+    /// Decides on this node, and waits until the decision is committed or, if `point` allows, on
+    /// the local disk.
     package func decide(
         until point: AppendPoint = .committed,
         _ body: (inout MetadataController) -> Decision<MetadataResult>,
@@ -475,11 +482,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         if !pending.records.isEmpty {
             guard let partition else { preconditionFailure("a decision without a log") }
             let epoch = partition.leaderEpoch ?? -1
-            // In the step of the decision, so that the log has the decisions in their order.
+            // Appended without suspending, so that the log has the decisions in order.
             let append = append(pending.records, until: point)
             if let refusal = append.result, refusal.error != .none {
                 pipeline.withdraw(pending)
-                // Its leadership goes to another: nothing was appended.
+                // Leadership is being transferred, and nothing was appended.
                 return refusal.error == .notLeaderOrFollower
                     ? .notLeading(makeError(refusal)) : .refused(makeError(refusal))
             }
@@ -570,11 +577,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         timer.cancel()
     }
 
-    // MARK: Numbers nobody has had
+    // MARK: Unique ids
 
     package func newTopicID() -> KafkaUUID { KafkaUUID(from: &generator) }
 
-    /// A producer id nobody has had.
+    /// Returns a producer id that was never used.
     package func nextProducerID() async throws(MetadataError) -> Int64 {
         // A link's source has used the ids below the floor.
         if producerIDs.lowerBound < published.current.links.producerIDFloor { producerIDs = 0..<0 }

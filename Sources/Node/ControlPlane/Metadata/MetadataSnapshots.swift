@@ -3,10 +3,10 @@ import NodeCore
 import Partitions
 import Platform
 
-/// The metadata's snapshot is one decision, whose records hold the whole image.
+/// Writes a metadata snapshot as one decision, whose records hold the whole image.
 ///
-/// A replica that starts, or that is sent the log, has the image from the snapshot and the records
-/// behind it; one that follows has it already and passes the snapshot over.
+/// A replica that starts, or that is sent the log, builds the image from the snapshot and the
+/// records after it. A follower that is up to date already has the image and skips the snapshot.
 enum MetadataSnapshots {
     /// - Returns: The snapshot's offset, once it is committed.
     static func write(in metadata: isolated MetadataService) async -> Int64? {

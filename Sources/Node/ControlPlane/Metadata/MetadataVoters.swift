@@ -5,16 +5,16 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Who votes on the metadata.
+/// Manages the voters of the metadata group.
 ///
-/// A new cluster begins with all nodes it is configured with. After that the leader keeps it so:
+/// A new cluster begins with all configured nodes. After that the leader applies these rules:
 ///
 /// | a node | |
 /// |---|---|
-/// | whose data directory an operator gave up, or that is leaving | is taken out |
-/// | that is registered, and no member | learns, and votes once it has caught up |
+/// | whose data directory an operator gave up, or that is leaving | is removed |
+/// | that is registered, but not a member | becomes a learner, and a voter once it has caught up |
 ///
-/// A configuration that lacks a node takes nobody's vote: it may be an old one.
+/// A configuration that lacks a node does not remove that voter, since it may be outdated.
 struct MetadataVoters: Sendable {
     /// How many entries a learner may lack.
     private static let promotionLag = 100
@@ -33,7 +33,7 @@ struct MetadataVoters: Sendable {
         await metadata.commitIfLeading { BrokerManager.finishRemovals(members: members, in: &$0) }
     }
 
-    /// A leader does not vote itself out.
+    /// A leader does not remove itself as a voter.
     private func handOverLeadership(_ replica: PartitionReplica, _ image: MetadataImage) {
         let status = replica.status
         let successor = status.peers.filter { peer in
@@ -41,7 +41,7 @@ struct MetadataVoters: Sendable {
                 && image.broker(peer.id.node).map { $0.isUsable && $0.mayVote } == true
         }.max { $0.match < $1.match }
         guard let successor, status.transferee == nil else { return }
-        // What is in the way now will not be at a later look.
+        // Any obstacle is temporary; a later check retries.
         try? replica.transferLeadership(to: successor.id)
     }
 
@@ -90,7 +90,7 @@ struct MetadataVoters: Sendable {
                 ["learn": "\(learners)", "vote": "\(voters)", "leave": "\(leaving)"]
             )
         } catch {
-            // What is in the way now, such as a change under way, will not be at a later look.
+            // An obstacle, such as a change in progress, is temporary; a later check retries.
         }
     }
 }

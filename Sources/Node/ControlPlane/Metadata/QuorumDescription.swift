@@ -38,7 +38,7 @@ package struct QuorumDescription: Sendable, Equatable, BinaryCodable {
 }
 
 extension QuorumDescription {
-    /// What a replica knows; only the leader knows how far the others are.
+    /// Describes the quorum as one replica sees it; only the leader knows the others' progress.
     init(_ status: RaftStatus, leader: Int32, linked peers: PeerView, now: Int64) {
         self.leader = leader
         epoch = Int32(truncatingIfNeeded: status.term.rawValue)

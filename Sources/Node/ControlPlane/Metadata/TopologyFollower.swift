@@ -35,15 +35,15 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private let limiter: LogLimiter
     private let unrecordedAbstention: LastingCondition
     private let recovered: RecoveredGroups
-    /// What the log has of partitions that could not be started.
+    /// The recovered WAL records of partitions that could not be started.
     private var waiting: [UInt64: RecoveredGroup] = [:]
     /// Stale groups whose recovered records are saved.
     private var savedStale: Set<UInt64> = []
     private var queue: [Step] = []
-    /// Replicas that the metadata had here no more.
+    /// Replicas that the metadata has removed from this node.
     ///
-    /// It may tell of a time long gone, since when they have come back and may be all that has their
-    /// records: metadata that is as of now decides.
+    /// That metadata may be long outdated: the replicas may have returned since, and hold the only
+    /// copy of their records. So current metadata decides.
     private var leaving: [UInt64: (directory: TopicPartition, topicID: KafkaUUID)] = [:]
     /// Groups of ``MetadataDelta/vanishedTopics``.
     private var vanished: Set<UInt64> = []
@@ -51,18 +51,20 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private var rollback: Rollback?
     private var isJudging = false
     private let isCurrent: @Sendable () async -> Bool
-    /// What is taken over from the log and not started yet.
+    /// The group that was taken from the recovered WAL and is not started yet.
     private var starting: (groupID: UInt64, file: UInt64)?
-    /// Until what was there at the start is started, what changes waits.
+    /// Initially true, so that changes wait until the existing replicas are started.
     private var isRunning = true
-    /// Every group that can have promised something here before this start was met; what comes
-    /// now is new.
+    /// Whether every group in which this node may have voted or acknowledged before this start has
+    /// been seen; later groups are new.
     private var hasMetAll = false
-    /// The metadata may name topics that are deleted, and not those that were made since.
+    /// Whether the metadata may still name deleted topics and lack newer ones.
     ///
-    /// Two kinds of partitions wait until it is as of now: those of which nothing is remembered, as
-    /// a founder of a group that is deleted and forgotten this node would vote again in terms it has
-    /// voted in; and those whose directory another topic of the name has, which may be the later one.
+    /// Two kinds of partitions wait until it is current:
+    /// - those without a WAL record: as an initial voter of a deleted and forgotten group, this
+    ///   node would vote again in terms in which it has already voted;
+    /// - those whose directory belongs to another topic of the same name, which may be the newer
+    ///   one.
     private var mayBeOld = false
     private var postponed: [Step] = []
     /// While the replicas that were there at the start are started.
@@ -71,16 +73,16 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private enum Step {
         case start(groupID: UInt64)
         case remove(directory: TopicPartition, topicID: KafkaUUID, groupID: UInt64)
-        /// What left this node, says metadata that is as of now.
+        /// Removes a replica that has left this node according to current metadata.
         case retire(groupID: UInt64)
         /// The group is deleted for good.
         case forget(groupID: UInt64)
         /// Also renames its replicas.
         case configure(topicID: KafkaUUID)
         case configureAll
-        /// What left this node while it was down goes.
+        /// Removes the replicas that left this node while it was down.
         case sweep
-        /// What waits to be started leaves the log's files below this one.
+        /// Moves the records of unstarted groups out of the WAL files below this one.
         case moveWaiting(below: UInt64)
     }
 
@@ -114,7 +116,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         self.rollback = rollback
     }
 
-    /// Takes up what has changed; it is carried out in the background.
+    /// Queues the steps for a change, which run in the background.
     package func enqueue(_ delta: MetadataDelta) {
         for gone in delta.removed(from: nodeID) {
             if delta.vanishedTopics.contains(gone.topicID) {
@@ -146,7 +148,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         runInBackground()
     }
 
-    /// What consumer groups have committed of a topic goes with it.
+    /// Deletes the committed consumer offsets of deleted topics.
     private func forgetOffsets(of deleted: [MetadataImage.Topic]) {
         guard !deleted.isEmpty else { return }
         Task.immediate(executorPreference: loop) { [coordinators] in
@@ -154,7 +156,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
     }
 
-    /// The metadata is as of now: what it does not name is here for nothing.
+    /// Removes the replicas that the metadata does not name; call it once the metadata is current.
     package func sweep(after rollback: Rollback? = nil) {
         self.rollback = rollback
         mayBeOld = false
@@ -168,7 +170,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     /// Whether no replica of the group is still to be started or retired.
     func hasReleased(_ groupID: UInt64) -> Bool {
         guard !mayBeOld, !isRunning, leaving[groupID] == nil else { return false }
-        // One that was refused at its start is kept until a sweep.
+        // A replica that was refused at its start is kept until a sweep.
         guard recovered.has(groupID) else { return true }
         sweep(after: rollback)
         return false
@@ -185,7 +187,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         runInBackground()
     }
 
-    /// What the log has of partitions that were not started, and will not be before something changes.
+    /// The recovered WAL records of partitions that cannot be started until something changes.
     private var unstarted: [RecoveredGroup] {
         (waiting.values + recovered.refused).sorted { $0.group < $1.group }
     }
@@ -196,9 +198,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         Task.immediate(executorPreference: loop) { await self.run() }
     }
 
-    /// Lets files of the log go from now on, but for those of groups that are not started yet.
+    /// Starts reclaiming WAL files, except those that unstarted groups need.
     ///
-    /// Of topics that the metadata's segments do not name, the node learns later.
+    /// The node learns only later of topics that the metadata's segments do not name.
     package func startReclaiming() {
         var files = recovered.oldestFiles
         if let starting { files[starting.groupID] = starting.file }
@@ -206,18 +208,20 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         reclaimer.start(delegate: self)
     }
 
-    /// What the log has of the metadata's own group, or may have lost of it to damage; without any,
-    /// the cluster is asked whether it knows this node.
+    /// Returns the metadata group's recovered WAL state, including what damage may have destroyed.
+    ///
+    /// If there is none, the cluster is asked whether it knows this node.
     package func takeMetadata(voters: [Int32]) throws -> RecoveredGroup? {
         try takeRecovered(MetadataPartition.groupID, voters)
     }
 
-    /// Starts all that the metadata has on this node; returns once the replicas are started.
+    /// Starts all replicas that the metadata assigns to this node, and returns once they are
+    /// started.
     ///
     /// - Parameters:
-    ///   - image: What was committed when the node ended, or more.
-    ///   - mayBeOld: Topics may have come and gone that the image still names; where that matters,
-    ///     partitions are started by ``sweep()``.
+    ///   - image: At least the metadata that was committed when the node stopped.
+    ///   - mayBeOld: Whether topics may have been created or deleted since the image; partitions for
+    ///     which that matters are started by ``sweep()``.
     ///   - progress: Counts the replicas that are started.
     package func startAll(
         in image: MetadataImage,
@@ -234,7 +238,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         startup = nil
     }
 
-    /// What replicas that left this node before have promised, they promised for good.
+    /// The votes and acknowledgements of replicas that have left this node remain binding.
     private func keepTombstones(_ image: MetadataImage) async {
         for storage in recovered.takeRemoved() {
             let shard = shard(of: storage.group)
@@ -273,7 +277,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         for shard in shards { running.formUnion(await shard.partitions.values.map(\.directory)) }
         let directories = shard(of: MetadataPartition.groupID).directories
         for id in await directories.list() where !running.contains(id) {
-            // By then it may have come here again; its start is in the queue.
+            // The replica may have returned meanwhile; its start is then in the queue.
             let partition = published.current.partition(inDirectory: id)
             guard partition?.assignment.isHosted(on: nodeID) != true else { continue }
             await directories.removeLeft(id, in: published.current)
@@ -325,7 +329,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
     }
 
-    /// Has those that are leaving retired once the metadata is as of now.
+    /// Retires the leaving replicas once the metadata is current.
     private func judge() {
         guard !isJudging, !leaving.isEmpty else { return }
         isJudging = true
@@ -346,7 +350,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         isJudging = false
         queue += groups.map { .retire(groupID: $0) }
         runInBackground()
-        // Of those that came meanwhile it was not asked.
+        // The check did not cover replicas that began to leave meanwhile.
         if !Set(leaving.keys).isSubset(of: groups) { judge() }
     }
 
@@ -384,9 +388,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         reclaimer.unpin(groupID)
     }
 
-    /// What the log has of a group that has a part here; `nil` if it never had any.
+    /// Returns a group's recovered WAL state; `nil` if this node never had a replica of it.
     ///
-    /// Of a damaged log that can only be said of groups that are younger than the damage.
+    /// With a damaged WAL, that is certain only for groups that are newer than the damage.
     private func takeRecovered(_ group: UInt64, _ voters: [Int32]) throws -> RecoveredGroup? {
         let mayBeLost = !hasMetAll && !recovered.damage.isEmpty
         guard mayBeLost || recovered.has(group) else { return nil }
@@ -398,7 +402,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     }
 
     private func start(_ groupID: UInt64) async {
-        // As of one moment: while this waits the metadata may come to be as of now, not the image.
+        // Read together: across a suspension, `mayBeOld` could turn false while `image` stays old.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)
         // Deleted again meanwhile, or moved away: the removal follows in the queue.
         guard let place = image.groups[groupID], let topic = image.storedTopic(place.topicID),
@@ -406,12 +410,12 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         else { return }
         let id = TopicPartition(topic: topic.name, partition: place.index)
         let directory = topic.directory(of: place.index)
-        // It never left, or is judged first.
+        // The replica may still be running, or may have to be retired first.
         let isRunning = await shard(of: groupID).partitions[groupID] != nil
         guard leaving[groupID] == nil else { return }
         let configuration = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
         guard !isRunning else {
-            // It has missed the changes that came while it was not to be here.
+            // The replica has missed the changes made while it was not assigned to this node.
             return await shard(of: groupID)
                 .update(groupID, to: id, epochFloor: topic.epochFloor, configuration)
         }
@@ -422,7 +426,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         var remembered = waiting.removeValue(forKey: groupID)
         do {
             if remembered == nil {
-                // A joiner learns who belongs to the group from its leader.
+                // An added replica learns the group's members from its leader.
                 var voters: [Int32] = []
                 if case .initialVoter(let initialVoters) = beginning { voters = initialVoters }
                 remembered = try takeRecovered(groupID, voters)
@@ -466,10 +470,10 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
     }
 
-    /// Starts a founder again whose directory is damaged and of which the WAL has no record.
+    /// Restarts an initial voter whose directory is damaged and of which the WAL has no record.
     ///
     /// The directory is the only sign that the replica may have voted, so the abstention must be
-    /// durable before the directory goes to the quarantine.
+    /// durable before the directory is quarantined.
     private func startAbstaining(_ id: TopicPartition, groupID: UInt64) async {
         let storage = WALRaftStorage(group: groupID, membership: Membership())
         storage.abstain(until: .unreachable, .missingLog)
@@ -495,7 +499,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         retryStart(groupID)
     }
 
-    /// What the write-ahead log has of a group must be there when it can be started.
+    /// Keeps a group's WAL records until the group can be started.
     private func keepWaiting(_ remembered: RecoveredGroup?, _ groupID: UInt64) {
         if let remembered { reclaimer.pin(groupID, from: remembered.oldestFile) }
         waiting[groupID] = remembered
@@ -514,7 +518,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             return
         }
         leaders.abandon(groupID)
-        // A full disk will have room, and too many open files or an I/O error may pass.
+        // A full disk, too many open files or an I/O error may be temporary.
         guard error is FileError else {
             log.error(
                 "a partition could not be started and stays offline",

@@ -33,7 +33,8 @@ package struct BootstrapUser: Sendable {
 
 /// Has the metadata create a starting node's bootstrap user, once per name and cluster.
 package struct BootstrapUserCreation: Sendable {
-    /// For a level that all registered nodes support; a node that is down holds it back longer.
+    /// The wait for a feature level that all registered nodes support; a node that is down delays
+    /// it longer.
     private static let levelTimeout = Int64.seconds(5)
     private static let levelCheckInterval = Int64.seconds(600)
     private static let retryInterval = Int64.milliseconds(500)

@@ -4,7 +4,7 @@ import KafkaProtocol
 import NodeCore
 import Security
 
-/// What the metadata's leader demands of the client behind a forwarded command.
+/// The permissions that the metadata leader requires of the client behind a forwarded command.
 ///
 /// The client's node has checked the request already, but its ACLs may be outdated.
 extension MetadataCommand {

@@ -2,7 +2,7 @@ import ClusterMetadata
 import NodeCore
 import ServerDefaults
 
-/// Says where a node's settings and what the cluster protects differ.
+/// Reports the differences between a node's settings and the cluster's protection policy.
 struct ProtectionReport {
     let own: NodePolicy
     let settings: ProtectionOptions
@@ -100,7 +100,8 @@ struct ProtectionReport {
 }
 
 extension Protection {
-    /// What a node with it does, and the settings that turn it on and off.
+    /// The rule that a node with this protection enforces, and the settings that turn it on and
+    /// off.
     fileprivate var wording: (rule: String, on: String, off: String) {
         switch self {
         case .acls: ("enforces ACLs", "authorization.enable=true", "authorization.enable=false")

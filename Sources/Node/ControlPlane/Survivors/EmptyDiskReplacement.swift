@@ -65,11 +65,12 @@ package struct EmptyDiskReplacement {
     }
 }
 
-/// Gives up the old directory for an ``EmptyDiskReplacement``, if the other nodes have all of it.
+/// Gives up the old directory for an ``EmptyDiskReplacement``, if the other nodes have all its
+/// data.
 package struct EmptyDiskApproval: NodeCallHandler {
     struct Request: BinaryCodable {
         let node: Int32
-        /// The old one.
+        /// The id of the old directory.
         let directory: KafkaUUID
         /// The node's Raft address.
         let address: String
@@ -113,7 +114,7 @@ package struct EmptyDiskApproval: NodeCallHandler {
         }
     }
 
-    /// Why the old directory may have something that no other has.
+    /// Returns why the old directory may hold data that no other node has.
     ///
     /// The reason reaches `/readyz`, which needs no credentials, so it names no topic.
     private func obstacle(

@@ -6,12 +6,14 @@ import NodeCore
 import Platform
 import Raft
 
-/// What the nodes that are up have of some partitions, and what follows for each.
+/// Collects the state of some partitions' replicas from the live nodes, and derives a plan for
+/// each.
 struct ReplicaSurvey: Sendable {
     private static let timeout = Int64.seconds(1)
 
     let image: MetadataImage
-    /// A node that only this one does not hear, or only the metadata leader, may hold the best log.
+    /// The nodes to ask: one that is unreachable only from here, or only from the metadata leader,
+    /// may hold the best log.
     private let expected: [Int32]
     private var replicas: [UInt64: [(node: Int32, replica: SurvivingReplica)]] = [:]
 

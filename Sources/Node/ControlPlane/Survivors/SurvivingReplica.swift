@@ -8,7 +8,8 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// What decides whether a partition has a majority, and whether it could go on from one replica.
+/// The replica state that decides whether a partition has a majority, and whether it could continue
+/// from one replica.
 struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
     enum State: UInt8, Sendable {
         /// It could not be started, or has failed.
@@ -22,7 +23,8 @@ struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
     static let maxPerRequest = 5_000
     static let anyone: Int32 = -1
     static let nobody: Int32 = -2
-    /// Anyone for whom all other voters vote too; from feature level 4 on.
+    /// The replica votes only for a candidate that all other voters vote for; from feature level 4
+    /// on.
     static let longestLog: Int32 = -3
 
     var groupID: UInt64
@@ -49,7 +51,8 @@ struct SurvivingReplica: Sendable, Equatable, BinaryCodable {
         .then(\.members.voters)
         .then(\.members.outgoing)
 
-    /// Whether those that `count` are a majority of each set of voters that this replica knows.
+    /// Whether the nodes that `counts` accepts are a majority of each voter set that this replica
+    /// knows.
     func hasMajority(_ counts: (Int32) -> Bool) -> Bool {
         2 * members.voters.count(where: counts) > members.voters.count
             && (members.outgoing.isEmpty

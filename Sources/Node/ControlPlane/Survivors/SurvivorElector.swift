@@ -96,7 +96,7 @@ package actor SurvivorElector: LoopActor {
                 if let command = await steps.lead(group, on: shard) { commands.append(command) }
             }
         }
-        // What is refused or lost is still due in the next round.
+        // A command that is refused or lost is still due in the next round.
         if !commands.isEmpty {
             _ = try? await metadata.write(MetadataCommand(.survivors(commands)))
         }

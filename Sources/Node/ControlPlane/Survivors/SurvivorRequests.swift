@@ -6,7 +6,7 @@ import Platform
 
 /// An operator's requests about partitions without a majority.
 package struct SurvivorRequests: Sendable {
-    /// With the survey, less than what an admin request may take.
+    /// Together with the survey, shorter than the timeout of an admin request.
     private static let electionTimeout = Int64.seconds(3)
 
     let cluster: ClusterState
@@ -19,7 +19,8 @@ package struct SurvivorRequests: Sendable {
 
     package func survivorPlans() async -> [SurvivorPlan] {
         let image = cluster.image
-        // The metadata keeps a partition's last leader, so only its replicas can tell.
+        // The metadata keeps a partition's last leader, so only the replicas know whether it has a
+        // majority.
         let groups = await worker.run { image.allGroups }
         let survey = await ReplicaSurvey(of: groups, in: image, by: cluster)
         return await worker.run { groups.compactMap(survey.plan) }
