@@ -4,7 +4,7 @@ import NodeCore
 import Partitions
 import Platform
 
-/// What the log maintenance of all loops shares.
+/// The state that the log maintenance of all loops shares.
 package struct MaintenanceEnvironment: Sendable {
     let cleaner: CleanerSettings
     let cleanerMetrics: CleanerMetrics

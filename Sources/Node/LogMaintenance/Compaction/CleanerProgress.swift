@@ -2,13 +2,13 @@ import KafkaProtocol
 import LogStorage
 import Partitions
 
-/// What a replica keeps of compaction in memory only; a restart may lose it.
+/// A replica's in-memory compaction state, which a restart may lose.
 struct CleanerProgress {
     /// Records below this offset no longer count as the active segment's.
     var closedThrough = Offset.zero
-    /// What `cleanedThrough` was when the running pass began.
+    /// The value of `cleanedThrough` when the running pass began.
     var cleanBeforePass: Offset?
-    /// Until this monotonic time the replica knows the decisions well enough to serve.
+    /// The monotonic time at which the replica's lease to serve reads ends.
     var servesUntil = Int64.min
     /// From this monotonic time on, a fetch renews that lease.
     var renewsAt = Int64.max
@@ -39,6 +39,6 @@ final class CleanerProgressTable {
 extension PartitionLog {
     var compactionState: CompactionState { CompactionState(sections) }
 
-    /// Only a whole log is cleaned: a marker's fate depends on all records before it.
+    /// Only a whole log is cleaned: whether a marker is kept depends on all records before it.
     var needsPass: Bool { compactionState.needsCleaning && !lacksPrefix }
 }

@@ -2,7 +2,7 @@ import KafkaProtocol
 import KafkaWire
 import Partitions
 
-/// Is asked, on the partition's loop, before a leader decides to compact a topic that has copies.
+/// Consulted on the partition's loop before a leader decides to compact a topic that has copies.
 package protocol CompactionGate: AnyObject, Sendable {
     /// The offset below which all copies are known to have committed the partition's records.
     ///

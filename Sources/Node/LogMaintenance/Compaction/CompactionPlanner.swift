@@ -22,7 +22,7 @@ import RaftRuntime
 final class CompactionPlanner {
     private static let callTimeout = Int64.seconds(2)
 
-    /// What the live replicas of a partition on other nodes have reported.
+    /// The cleaned offsets that a partition's live replicas on other nodes have reported.
     private struct Reports {
         var offsets: [(replica: ReplicaID, clean: Offset)] = []
         /// A live node did not respond.
@@ -36,7 +36,7 @@ final class CompactionPlanner {
     private let features: PartitionFeatures
     private let progress: CleanerProgressTable
     private let configurations: CurrentConfigurations
-    /// Without one, a topic with a copy is not compacted.
+    /// Without a gate, a topic with a copy is not compacted.
     weak var gate: (any CompactionGate)?
 
     init(
@@ -72,8 +72,8 @@ final class CompactionPlanner {
         return isBusy
     }
 
-    /// The metadata as of now, if a record is due to be removed: a node's own may lack a copy, or
-    /// a setting that holds records.
+    /// Reads current metadata if a record is due to be removed, since the node's own image may lack
+    /// a copy, or a setting that holds records.
     private func currentImage(for partitions: [Partition]) async -> MetadataImage? {
         let own = environment.published.current
         guard own.featureLevel >= .level4 || partitions.contains(where: \.hasFeatureState) else {
@@ -130,7 +130,7 @@ final class CompactionPlanner {
         if copied >= state.upTo, needed >= dropBefore { command.dropBefore = dropBefore }
         guard command != current else { return command.upTo < wanted }
         let payload = RaftPayload(PartitionCommand.compact(command).encoded())
-        // What is refused or lost is decided again by the next check, of this leader or the next.
+        // The next check, by this leader or the next, repeats a proposal that is refused or lost.
         return (try? partition.replica.propose(payload)) != nil
     }
 
@@ -173,7 +173,7 @@ final class CompactionPlanner {
         return gate?.copiedEnd(of: partition, in: copies, wanted: wanted) ?? .zero
     }
 
-    /// Only what is known to be committed may displace an older value.
+    /// Only a record that is known to be committed may displace an older value.
     private func firstUncleanableOffset(of partition: Partition) -> Offset {
         let (log, progress) = (partition.log, self.progress[partition])
         let closed = max(log.segments.last?.baseOffset ?? .zero, progress.closedThrough)
@@ -240,7 +240,7 @@ final class CompactionPlanner {
         return offsets?.count == groups.count ? offsets : nil
     }
 
-    /// A leader that must clean before it serves gives way to a follower that need not.
+    /// A leader that must clean before it serves transfers leadership to a follower that need not.
     private func handOverIfStale(_ partition: Partition, _ reports: Reports) {
         let state = partition.log.compactionState
         guard state.isStale else { return }

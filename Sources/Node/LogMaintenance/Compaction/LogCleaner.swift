@@ -74,7 +74,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         return min(environment.dynamicValue(of: .cleanerKeyMapBytes) ?? settings.keyMapBytes, most)
     }
 
-    /// The cleaner does not keep it alive.
+    /// Sets the gate, which the cleaner holds weakly.
     package func use(_ gate: any CompactionGate) { planner.gate = gate }
 
     func start() { scheduleCheck(after: backoff) }
@@ -98,7 +98,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         queue = []
     }
 
-    /// Keeps what was captured restorable for as long as the capture exists.
+    /// Keeps the captured state restorable for as long as the capture exists.
     package func hold(_ capture: PartitionManifest.Capture, of partition: Partition) {
         progress[partition].holds.add(capture)
     }
@@ -172,13 +172,15 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         timer != nil && !partition.isRemoved && !partition.hasFailed && partition.log.damage.isEmpty
     }
 
-    /// What work on a partition's segments runs on; `nil` if there may be none now.
+    /// Returns the host for work on a partition's segments; `nil` if no such work may run now.
     func host(for partition: Partition) -> (some CleaningHost)? {
         guard let shard, mayClean(partition) else { return Host?.none }
         return Host(cleaner: self, shard: shard, partition: partition)
     }
 
-    /// Runs one pass; true if another is due at once, which after an error the next check decides.
+    /// Runs one pass; returns true if another is due at once.
+    ///
+    /// After an error, the next check decides that.
     private func clean(_ partition: Partition) async -> Bool {
         guard let shard, let host = host(for: partition), partition.log.needsPass else {
             return false
@@ -279,8 +281,8 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     ///
     /// A reader that gets an old value must find its tombstone on every replica for
     /// `delete.retention.ms`. That time runs from when the live replicas were clean, so a replica
-    /// that was absent cleans first. It may not know that it was, so it serves only under a lease
-    /// from a read index.
+    /// that was absent cleans first. A replica may not know that it was absent, so it serves only
+    /// under a lease from a read index.
     package func mayServe(_ partition: Partition, from offset: Offset) async -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .staleReplicaServes { return true }
@@ -302,7 +304,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         return false
     }
 
-    /// Waits until the replica has applied every decision so far; that then holds for a while.
+    /// Waits until the replica has applied every decision so far, and extends its lease.
     private func renewLease(of partition: Partition) async -> Bool {
         let asked = loop.clock.monotonicNanoseconds
         guard await partition.confirmsLead() else { return false }

@@ -5,7 +5,8 @@ import ObjectStorage
 import Partitions
 import Platform
 
-/// Downloads what one loop's compacted replicas have in the bucket alone, so that they can clean.
+/// Downloads the records of one loop's compacted replicas that are only in the bucket, so that they
+/// can clean.
 ///
 /// Replicas take turns, one ``PrefixDownload`` at a time. It runs beside the cleaner, which a slow
 /// store must not delay.

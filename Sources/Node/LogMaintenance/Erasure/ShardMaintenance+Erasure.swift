@@ -2,7 +2,7 @@ import LogStorage
 import Partitions
 import Platform
 
-/// What a purge asks of a shard's tiering.
+/// The operations that a purge needs from a shard's tiering.
 extension ShardMaintenance {
     /// Returns once every object that was begun before this call is written, or has failed.
     package func waitForBegunObjects(on shard: isolated PartitionShard) async {
@@ -17,7 +17,7 @@ extension ShardMaintenance {
 
     /// Has this loop's leaders move their extents out of the objects, without deleted records.
     ///
-    /// - Returns: Those of the objects that a leader still has extents in.
+    /// - Returns: The objects in which a leader still has extents.
     package func evacuate(
         _ objects: Set<ObjectName>,
         on shard: isolated PartitionShard

@@ -19,7 +19,8 @@ import RaftRuntime
 final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private static let checkInterval = Int64.milliseconds(500)
-    /// Until then the metadata leader can make acts final, oldest first and on all replicas alike.
+    /// During this time the metadata leader can make acts final, oldest first and on all replicas
+    /// alike.
     private static let fullDiskTimeout = Int64.seconds(3)
 
     private weak var shard: PartitionShard?
@@ -62,13 +63,15 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
         let configuration = partition.configuration
         guard configuration.undo.retention != nil, configuration.hasOwnRetention else { return }
-        // What is dropped here is still recorded for the act, so that an undo reports it as missing.
+        // Records dropped here are still recorded for the act, so that an undo reports them as
+        // missing.
         let beforeDrop = staysFull ? partition.log.visibleStartOffset : nil
         if staysFull {
             drop(in: partition, before: configuration.start(of: partition.log, now: now, expires))
         }
         guard let epoch = partition.leaderEpoch else { return }
-        // What is hidden is deleted later, so neither this node's settings nor its image may decide.
+        // Hidden records are deleted later, so neither this node's settings nor its image may
+        // decide.
         Task(executorPreference: loop) { [configurations] in
             guard let image = await configurations.image(), partition.leaderEpoch == epoch,
                 let topic = image.storedTopic(partition.topicID),
@@ -118,7 +121,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
         fullSince.map { loop.clock.monotonicNanoseconds - $0 >= Self.fullDiskTimeout } ?? false
     }
 
-    /// An act takes the earlier ones along when it becomes final, so the oldest entries suffice.
+    /// When an act becomes final, so do the earlier ones, so the oldest entries suffice.
     private func finalize(in partition: Partition, by undo: UndoState) {
         let group = partition.groupID
         guard partition.leaderEpoch != nil, !finalizing.contains(group) else { return }

@@ -4,7 +4,7 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Writes a checkpoint or `partition.metadata` again that was damaged or deleted.
+/// Rewrites a checkpoint or `partition.metadata` that was damaged or deleted.
 struct PartitionFileRepair: Sendable {
     let metrics: RepairMetrics
 

@@ -5,9 +5,9 @@ import Partitions
 import Platform
 import RaftRuntime
 
-/// Makes one partition's files whole: surveys damaged segments, repairs them, rebuilds indexes.
+/// Repairs one partition's files: surveys damaged segments, repairs them, and rebuilds indexes.
 actor PartitionRepair: LoopActor {
-    /// What is known of a damaged segment from one attempt to the next.
+    /// The state of a damaged segment, kept between attempts.
     private struct Surveyed {
         var damage: [SegmentDamage]
         /// Where the last repair found no copy.
@@ -42,7 +42,7 @@ actor PartitionRepair: LoopActor {
         return segments
     }
 
-    /// Tries everything once; returns whether anything became whole.
+    /// Tries every repair once; returns whether any succeeded.
     func attempt(on shard: PartitionShard) async -> Bool {
         let damaged = damagedSegments
         let paths = Set(damaged.map(\.files.logPath))
@@ -90,7 +90,7 @@ actor PartitionRepair: LoopActor {
 
     // MARK: Surveying
 
-    /// Narrows what reads have reported to the ranges that are really damaged.
+    /// Narrows the damage that reads have reported to the ranges that are really damaged.
     private func survey(_ damaged: Segment, _ shard: PartitionShard) async throws {
         guard let segment = log.current(damaged) else { return }
         let (path, epochs) = (segment.files.logPath, log.epochs)
@@ -125,7 +125,7 @@ actor PartitionRepair: LoopActor {
         }
     }
 
-    /// An error of the device may pass, and an operator may restore a file.
+    /// A device error may be temporary, and an operator may restore a file.
     private func isStillDamaged(
         _ known: [SegmentDamage],
         in segment: Segment,

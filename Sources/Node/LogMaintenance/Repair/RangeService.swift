@@ -57,8 +57,8 @@ struct RangeService: NodeCallHandler {
         return bytes
     }
 
-    /// `nil` while it is not known whether this node has the offsets: the caller gives records up
-    /// that no replica has.
+    /// Returns `nil` while it is unknown whether this node has the offsets, because the caller
+    /// gives up records that no replica has.
     private func read(
         _ request: RangeRequest,
         on shard: isolated PartitionShard

@@ -5,11 +5,11 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Looks after the partitions of one shard that have damaged segments or indexes, until they are
-/// whole again.
+/// Handles one shard's partitions with damaged segments or indexes, until they are repaired.
 ///
-/// Two things go on side by side for each, both retried with backoff: a leader hands over, and the
-/// files are surveyed and repaired. Only one partition is repaired at a time, which bounds memory.
+/// Two tasks run concurrently per partition, both retried with backoff: a leader transfers its
+/// leadership, and the files are surveyed and repaired. Only one partition is repaired at a time,
+/// which bounds memory.
 actor RepairCoordinator: LoopActor, PartitionObserver {
     private enum Schedule {
         case due(at: Int64)

@@ -6,7 +6,7 @@ import NodeCore
 struct RangeRequest: Sendable, Equatable, BinaryCodable {
     let partition: PartitionReference
     let offsets: Range<Offset>
-    /// What the caller already has of a first batch that is too large for one response.
+    /// The bytes that the caller already has of a first batch that is too large for one response.
     let skippedBytes: Int
 
     init(_ partition: PartitionReference, offsets: Range<Offset>, skippedBytes: Int = 0) {

@@ -1,6 +1,6 @@
 import Platform
 
-/// What a node counts of scrubbing and repair.
+/// A node's metrics for scrubbing and repair.
 struct RepairMetrics: Sendable {
     let scrubbedBytes: Counter
     let scrubPasses: Counter

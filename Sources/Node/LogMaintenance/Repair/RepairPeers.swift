@@ -39,7 +39,7 @@ struct RepairPeers: Sendable {
 }
 
 extension ShardEnvironment {
-    /// Repairs write what release 0.1.0 cannot read.
+    /// Repairs write data that release 0.1.0 cannot read.
     var mayRepair: Bool { logFormat() != .initial }
 
     var repairPeers: RepairPeers { RepairPeers(calls: mayRepair ? calls() : nil) }

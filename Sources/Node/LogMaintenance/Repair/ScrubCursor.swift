@@ -22,7 +22,7 @@ struct ScrubCursor: Sendable, Equatable {
 
     /// Milliseconds since 1970 at which the latest pass began.
     var passStart: Int64
-    /// What is scrubbed next; `nil` once the pass is finished.
+    /// The next position to scrub; `nil` once the pass is finished.
     var position: Position?
 
     init(passStart: Int64, position: Position?) {

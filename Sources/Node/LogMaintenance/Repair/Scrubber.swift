@@ -10,7 +10,7 @@ import Platform
 /// It goes through the partitions by Raft group id, one step at a time, within the budget for
 /// background work. A ``ScrubCursor`` lets it go on after a restart.
 package actor Scrubber: LoopActor {
-    /// A node that has just started has better things to do.
+    /// Keeps the scrubber from competing with the node's startup.
     private static let startDelayMilliseconds: Int64 = 5_000
     /// Until the first pass over a directory that was never scrubbed.
     private static let firstPassMilliseconds: Int64 = 3_600_000
@@ -131,7 +131,7 @@ package actor Scrubber: LoopActor {
         }
         await saveIfDue(start)
         let steps = PartitionScrub(groupID: groupID, metrics: metrics)
-        // What is written from now on waits for the next pass, or this one would never end.
+        // Later writes wait for the next pass, or this one would never end.
         guard let end = await steps.begin(on: shard) else { return }
         var offset = start
         while offset < end, let scrub = await steps.next(from: offset, on: shard) {
@@ -159,7 +159,7 @@ package actor Scrubber: LoopActor {
 
 /// The scrubber's steps on the loop of a partition.
 private struct PartitionScrub: Sendable {
-    /// What the check of a partition's small files counts for in the budget.
+    /// The budget charged for checking a partition's small files.
     private static let fileCheckBytes = 64 << 10
 
     let groupID: UInt64

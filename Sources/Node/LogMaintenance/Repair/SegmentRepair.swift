@@ -8,11 +8,11 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Rewrites one damaged segment from its own intact batches and those that the bucket or other replicas
-/// have.
+/// Rewrites one damaged segment from its own intact batches and those that the bucket or other
+/// replicas have.
 ///
-/// Only the damaged ranges cross the network. What lies below the log's start needs no copy and
-/// becomes a gap. Nothing is replaced unless every other offset is accounted for.
+/// Only the damaged ranges cross the network. Offsets below the log's start need no copy and become
+/// a gap. Nothing is replaced unless every other offset is accounted for.
 actor SegmentRepair: LoopActor {
     enum Outcome: Equatable {
         case repaired
@@ -240,11 +240,12 @@ actor SegmentRepair: LoopActor {
         return next
     }
 
-    /// The first piece of `offsets`, which begin the damaged `range`.
+    /// Fetches the first piece of `offsets`, which begin the damaged `range`.
     ///
-    /// If a peer's retention has passed them and no replica has them, this log's start follows, as
-    /// it does with a snapshot, but no further than the damage. The broker's own topics wait for
-    /// their command to delete records, which comes after what replaces those.
+    /// If a peer's retention has passed these offsets and no replica has them, this log's start
+    /// advances too, as it does with a snapshot, but no further than the damage. Internal topics
+    /// instead wait for their command to delete records, which follows the records that replace
+    /// them.
     private func piece(
         of offsets: Range<Offset>,
         in range: Range<Offset>,

@@ -4,10 +4,10 @@ import NodeCore
 import ObjectStorage
 import Platform
 
-/// A node's periodic check of its prefix, which health and local retention go by.
+/// A node's periodic check of its prefix, which health and local retention depend on.
 ///
-/// It raises the generation after the start and as a sign of life, and has a restored cluster take
-/// the prefix over once its predecessors have been silent for long.
+/// It raises the generation after the start and as a heartbeat, and has a restored cluster take the
+/// prefix over once its predecessors have been inactive for long.
 package struct BucketMonitor: Sendable {
     private static let longestHeartbeat = Int64.seconds(3_600)
     private static let conditionKind = "bucket_not_taken_over"
@@ -41,7 +41,7 @@ package struct BucketMonitor: Sendable {
             else { return }
             try await Self.takeOver(bucket, conditions, because: "earlier clusters are silent")
         } catch {
-            // What keeps this node from the store may keep the predecessor from it too.
+            // The fault that keeps this node from the store may affect the predecessor too.
             predecessors = PredecessorWatch()
             throw error
         }

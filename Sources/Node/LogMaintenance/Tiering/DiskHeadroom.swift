@@ -4,7 +4,7 @@ import Platform
 /// Keeps uploads that are behind from filling the disk; confined to one loop.
 ///
 /// Segments are dropped only once their upload is committed, and a full disk commits nothing. So
-/// produces to tiered topics are refused while there is still space for what memory holds.
+/// produces to tiered topics are refused while there is still space to flush the records in memory.
 final class DiskHeadroom: @unchecked Sendable {
     // Unchecked: confined to its loop.
     private static let checkInterval = Int64.milliseconds(100)

@@ -26,7 +26,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
 
     private struct Part: Sendable {
         let partition: Partition
-        /// The leader's when the batches were read.
+        /// The leader's term when the batches were read.
         let term: Int32
         let replacement: ExtentReplacement
         var isEvacuated = false
@@ -78,7 +78,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         inFlight.flatMap { $0.groups.contains(partition.groupID) ? [$0.object] : nil } ?? []
     }
 
-    /// What one round reads, it also writes.
+    /// The number of the running round, which writes everything that it reads.
     var currentRound: UInt64? { state == .running ? rounds : nil }
 
     // MARK: Requests
@@ -244,7 +244,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         return parts
     }
 
-    /// `nil` if the log starts inside a batch whose records cannot be told apart.
+    /// Returns `nil` if the log starts inside a batch whose records cannot be decoded.
     private static func copy(
         _ extent: RemoteExtent,
         _ batches: [RecordBatch],

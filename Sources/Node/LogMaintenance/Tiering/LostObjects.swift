@@ -23,7 +23,7 @@ package final class LostObjects: @unchecked Sendable {
         /// Set once a read has confirmed the loss.
         var error: ObjectStoreError?
 
-        /// What is left of them after replacements and deletions.
+        /// The uses that remain after replacements and deletions.
         var liveUses: [Use] {
             uses.filter { !$0.partition.isRemoved }.flatMap { partition, reported -> [Use] in
                 let live = reported.offsets.clamped(to: partition.log.logStartOffset..<Offset(.max))
@@ -37,7 +37,7 @@ package final class LostObjects: @unchecked Sendable {
 
     private let storage: NodeObjectStorage
     private var entries: [ObjectName: Entry] = [:]
-    /// The next one last.
+    /// The objects to read, with the next one last.
     private var due: [ObjectName] = []
     private var lastRetried: ObjectName?
 
@@ -48,7 +48,9 @@ package final class LostObjects: @unchecked Sendable {
 
     func contains(_ object: ObjectName) -> Bool { entries[object] != nil }
 
-    /// Those of led partitions, by name: a follower may name an object that was rightly collected.
+    /// The lost objects of partitions that this node leads, sorted by name.
+    ///
+    /// A follower may still name an object that was rightly collected.
     package var ofLeaders: [(object: ObjectName, error: ObjectStoreError?, uses: [Use])] {
         entries.sorted { $0.key < $1.key }.compactMap { object, entry in
             let led = entry.liveUses.filter { $0.partition.leaderEpoch != nil }

@@ -47,7 +47,7 @@ package struct LostObjectsCall: NodeCallHandler {
         self.loop = loop
     }
 
-    /// Asks this node and all that are heard, and joins their responses.
+    /// Asks this node and all live peers, and merges their responses.
     @discardableResult
     package func send(_ objects: Set<ObjectName> = []) async -> Message {
         var sum = await respond(to: objects)

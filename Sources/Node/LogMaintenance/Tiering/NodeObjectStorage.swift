@@ -1,7 +1,7 @@
 import ObjectStorage
 import Platform
 
-/// What the shards of a node share to use the object store.
+/// The state that a node's shards share to use the object store.
 package struct NodeObjectStorage: Sendable {
     package let settings: ObjectStorageSettings
     package let bucket: Bucket

@@ -7,8 +7,8 @@ import RaftRuntime
 
 /// The uploads of one partition in one term of its leader; confined to the partition's loop.
 ///
-/// Several may be in flight. Each continues the one before, so they are proposed in order, and one
-/// that fails takes the later ones with it. Their objects become orphans.
+/// Several may be in flight. Each continues the one before, so they are proposed in order, and if
+/// one fails, the later ones are abandoned too. Their objects become orphans.
 final class PartitionUploads: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     private enum Stage {
@@ -28,7 +28,7 @@ final class PartitionUploads: @unchecked Sendable {
     enum Scheduling {
         case idle
         case queued
-        /// Until its retry, for a reason that concerns no other partition.
+        /// Waiting for a retry, after an error that concerns no other partition.
         case suspended
         /// The term is over.
         case ended
@@ -39,7 +39,7 @@ final class PartitionUploads: @unchecked Sendable {
     var scheduling = Scheduling.idle
     /// Records below this offset are uploaded, however few they are.
     var wanted = Offset.zero
-    /// The log's `appendedBytes` at which enough may wait for an upload.
+    /// The value of the log's `appendedBytes` at which enough bytes may be pending for an upload.
     var checksAt = Int.max
     /// Its share of the node's gauges.
     var reported = (pending: 0, remote: 0)
@@ -162,7 +162,8 @@ final class PartitionUploads: @unchecked Sendable {
 final class UploadWait: @unchecked Sendable {
     // Unchecked: confined to the uploader's loop.
     private let signal = Signal()
-    /// One more until ``wait()``, so that it does not end while partitions are added.
+    /// Includes one extra until ``wait()``, so that the wait does not end while partitions are
+    /// added.
     private var remaining = 1
     private var failure: UploadError?
 

@@ -4,10 +4,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Lets the followers of a full disk learn what the bucket has, so that they can drop those segments.
+/// Lets followers on a full disk learn which segments the bucket has, so that they can drop them.
 ///
-/// They accept no entries, and so none that reports an upload. The leader's remote log is committed
-/// state, which a log may hold as of a later entry than its own last.
+/// Such followers accept no entries, including those that report an upload. The leader's remote log
+/// is committed state, so a follower may adopt it even if it reflects entries after the follower's
+/// last.
 final class RemoteLogRefresh: @unchecked Sendable {
     // Unchecked: confined to the loop of its shard.
 

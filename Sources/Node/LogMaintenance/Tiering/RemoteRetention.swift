@@ -8,7 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// On the leader of a tiered log, proposes what retention or the end of tiering deletes.
+/// On the leader of a tiered log, proposes the deletions due to retention or the end of tiering.
 ///
 /// A proposal that is refused or lost is made again by the next check.
 final class RemoteRetention: PartitionObserver {

@@ -22,7 +22,7 @@ package struct RepackCall: NodeCallHandler {
         self.environment = environment
     }
 
-    /// Asks every node that is heard, and this one; the next collection asks again.
+    /// Asks this node and all live peers; the next collection asks again.
     package func send(_ objects: [ObjectName]) async {
         guard !objects.isEmpty else { return }
         await repack(Set(objects))

@@ -26,7 +26,8 @@ extension RemoteExtent {
         }
         // The command moves the start of every replica.
         guard partition.startRefusal == nil else { return false }
-        // What this replica alone has dropped for its full disk is still kept for an act.
+        // Records that only this replica has dropped because of its full disk are still kept for an
+        // act.
         let hasDropped = log.hidden.droppedBefore >= log.logStartOffset
         let tieredStart = hasDropped ? log.remote.start ?? .zero : log.logStartOffset
         let command = UploadCommand(

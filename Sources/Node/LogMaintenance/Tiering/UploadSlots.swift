@@ -8,7 +8,7 @@ final class UploadSlots: Sendable {
     /// Half of the connections to a store; the rest is for reads.
     private static let mostShared = 32
 
-    /// A loop's part of the pool, so that it cannot keep all from the others; at least four.
+    /// A loop's share of the pool, so that it cannot starve the others; at least four.
     let perLoop: Int
     private let free: Mutex<Int>
 

@@ -167,7 +167,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         led[partition.groupID].flatMap { $0.partition === partition ? $0 : nil }
     }
 
-    // MARK: What is due
+    // MARK: Scheduling
 
     /// Brings a partition's gauges and waiters up to date, and queues it if an upload is due.
     private func evaluate(_ uploads: PartitionUploads) {
@@ -206,9 +206,10 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     // MARK: Objects
 
-    /// After this turn, so that the partitions that become due in one turn share an object.
+    /// Plans an object after this turn, so that the partitions that become due in one turn share
+    /// it.
     private func planObject() {
-        // A store that fails is tried with few objects, until it takes one.
+        // A failing store is probed with few objects, until a write succeeds.
         let isProbing = consecutiveFailures > 0 && objects >= 4
         guard state == .idle, backoffTimer == nil, !queue.isEmpty, !isProbing,
             storage.uploadSlots.acquire(holding: objects)
