@@ -8,17 +8,17 @@ package struct UserTable: Sendable {
         let name: String
         /// Sorted by mechanism, and never empty.
         var credentials: [ScramCredential]
-        /// The value of `creations` when it got its first credential.
+        /// The value of `creations` when the user got its first credential.
         let serial: Int
     }
 
-    /// Outlives its user, so that no start creates that name again.
+    /// Outlives its user, so that a restart does not create the user again.
     private struct BootstrapMark {
         let name: String
         var isSuperUser: Bool
     }
 
-    /// What a login shows of a credential before the password is checked.
+    /// The properties of a credential that a login reveals before the password is checked.
     private struct Shape: Hashable {
         let mechanism: ScramMechanism
         let iterations: Int32
@@ -38,11 +38,11 @@ package struct UserTable: Sendable {
         var order: (Int32, Int, Int) { (iterations, saltBytes, isSaltText ? 1 : 0) }
     }
 
-    /// How many credentials have each; a cluster's tools make a few.
+    /// The number of credentials per shape; a cluster's tools produce only a few shapes.
     private var shapes: [Shape: Int] = [:]
     private var users = PersistentMap<String, User>()
     private var creations = 0
-    /// One per name that a bootstrap file has ever had, so a few.
+    /// One per name that a bootstrap file has ever had, so the list is short.
     private var marks: [BootstrapMark] = []
 
     package var isEmpty: Bool { users.isEmpty }
@@ -67,7 +67,7 @@ package struct UserTable: Sendable {
     /// The user as of now; `nil` if it was deleted since, even if the name is in use again.
     package func current(_ earlier: User) -> User? {
         guard let user = users[earlier.name] else { return nil }
-        // Loading a snapshot numbers the users anew.
+        // Loading a snapshot renumbers the users.
         return user.serial == earlier.serial || user.credentials == earlier.credentials ? user : nil
     }
 

@@ -7,7 +7,7 @@ import Platform
 /// Use either ``call(_:versions:timeout:)``, one at a time, or ``write(_:)`` and ``receive()`` with
 /// many requests in flight.
 package final class BrokerConnection {
-    /// No response is larger before the peer has shown itself to be a broker.
+    /// The response size limit until the peer has proven to be a broker.
     private static let handshakeResponseBytes = 1 << 20
 
     package let address: SocketAddress

@@ -6,7 +6,7 @@ import Platform
 ///
 /// Its texts may hold what a broker sent, unescaped.
 package enum ClientError: Error, Equatable, CustomStringConvertible {
-    /// What answered on a port in place of Kafka's protocol.
+    /// The protocol that a port speaks instead of Kafka's.
     package enum ForeignProtocol: String, Sendable {
         case tls = "TLS"
         case http = "HTTP"
@@ -57,9 +57,10 @@ package enum ClientError: Error, Equatable, CustomStringConvertible {
         }
     }
 
-    /// By Kafka's list, which counts a topic that may just have been created.
+    /// Whether Kafka lists the error as retriable, which includes a topic that may just have been
+    /// created.
     ///
-    /// So is a broker that has left the metadata: its partitions get other leaders.
+    /// A broker that has left the metadata counts too, because its partitions get other leaders.
     package var isRetriable: Bool {
         isNetworkFailure || code?.isRetriable == true || code == .brokerNotAvailable
     }

@@ -19,7 +19,7 @@ package final class ClusterClient: @unchecked Sendable {
     package let bootstrap: [SocketAddress]
     package private(set) var routes = ClusterRoutes()
     private let pool: ConnectionPool
-    /// Which of ``addresses`` takes requests for any broker; it moves on after a failure.
+    /// The index into ``addresses`` for requests to any broker; it advances after a failure.
     private var turn = 0
     private var hasResponded = false
 

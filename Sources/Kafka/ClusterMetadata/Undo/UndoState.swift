@@ -2,7 +2,7 @@ import KafkaWire
 
 /// The acts that are not final yet, or are being purged.
 package struct UndoState: Sendable {
-    /// Beyond it, the oldest acts become final.
+    /// Beyond this number of acts, the oldest become final.
     package static let maxActs = 10_000
     package static let retentionKey = ConfigurationKey(
         RetentionDefault.undo.brokerKey,
@@ -38,7 +38,7 @@ package struct UndoState: Sendable {
     /// Oldest first.
     package func deferredMarkers(of id: Int64) -> [DeferredMarker] { markers[id] ?? [] }
 
-    /// Whether nothing of the act has to be kept; an outdated image errs only towards keeping.
+    /// Whether the act's data may be dropped; an outdated image errs only towards keeping it.
     package func isFinal(_ id: Int64) -> Bool { id < nextID && self[id]?.isPurging ?? true }
 
     /// The act whose undo is about to give a topic this name.
@@ -46,8 +46,8 @@ package struct UndoState: Sendable {
 
     /// The acts that are undone with this one, oldest first.
     ///
-    /// A log start cannot move back past a later deletion. The undo of a compaction restores the limits
-    /// too, and with them what shorter ones have hidden since.
+    /// A log start cannot move back past a later deletion. Undoing a compaction also restores the
+    /// retention limits, and so the records that shorter limits have hidden since.
     package func undone(with act: UndoAct) -> [UndoAct] {
         let all = acts(of: act.topicID).filter { !$0.isPurging }
         var first = act.movesStart ? act.id : .max
@@ -61,7 +61,7 @@ package struct UndoState: Sendable {
         return all.filter { $0.id == act.id || $0.movesStart && $0.id >= first }
     }
 
-    /// Whether it is the deletion of a topic on which an undo is still under way.
+    /// Whether the act deletes a topic that has an undo in progress.
     func awaitsUndo(_ act: UndoAct) -> Bool {
         act.kind == .topicDeletion && acts(of: act.topicID).contains(where: \.isUndoing)
     }
@@ -80,7 +80,8 @@ package struct UndoState: Sendable {
         }
     }
 
-    /// The same for a purge: a compaction's copy has the topic's hidden records too.
+    /// The acts that are purged with this one; an uncompacted copy also has the topic's hidden
+    /// records.
     package func purged(with act: UndoAct) -> [UndoAct] {
         let ids = finalized(with: act).map(\.id)
         return acts(of: act.topicID).filter { other in
@@ -91,7 +92,7 @@ package struct UndoState: Sendable {
         }
     }
 
-    /// What a snapshot holds.
+    /// The records for a snapshot.
     var records: [UndoRecord] {
         guard nextID > 1 else { return [] }
         return [.nextID(nextID)]
@@ -131,13 +132,13 @@ package struct UndoState: Sendable {
     }
 }
 
-/// What the replicas of a topic need to know of its acts.
+/// The effects of a topic's acts on its replicas.
 package struct UndoConfiguration: Sendable, Equatable {
-    /// The limits by which segments are dropped while the topic's own only hide records.
+    /// The limits by which segments are dropped, while the topic's own limits only hide records.
     package struct Retention: Sendable, Equatable {
         /// The latest act that shortened the retention.
         package let act: Int64
-        /// The most lenient now or before any of the acts; -1: no limit.
+        /// The highest limit, now or before any of the acts; -1 means no limit.
         package let milliseconds: Int64
         package let bytes: Int64
 
@@ -149,7 +150,7 @@ package struct UndoConfiguration: Sendable, Equatable {
     /// Clients do not see the topic: it is deleted, or a copy.
     package var isKept = false
     package var retention: Retention?
-    /// The topics that must have a record before it is compacted away here.
+    /// The copies that must have a record before compaction removes it from this topic.
     package var copies: [KafkaUUID] = []
     /// The topic that this one follows.
     package var copyOf: KafkaUUID?

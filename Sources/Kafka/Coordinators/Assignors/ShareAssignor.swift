@@ -3,9 +3,10 @@ import KafkaMessages
 /// Assigns the partitions of a share group, in which many members may read one partition.
 ///
 /// Within each topic, every subscriber gets a partition, all partitions have the same number of
-/// members, and the members' counts differ by one at most. A member keeps what those rules let it.
+/// members, and the members' counts differ by at most one. A member keeps as many of its partitions
+/// as those rules allow.
 enum ShareAssignor {
-    /// What Kafka's tools expect.
+    /// The name that Kafka's tools expect.
     static let name = "simple"
 
     /// Per member, in the order of `members`, its share of the `partitions`.
@@ -20,7 +21,7 @@ enum ShareAssignor {
         var result = [PartitionSet](repeating: [:], count: members.count)
         var totals = [Int](repeating: 0, count: members.count)
         for (topic, indexes) in partitions.sortedByTopic where !indexes.isEmpty {
-            // Who has least so far is first in line for a remainder.
+            // The members with the fewest partitions so far get the remainder first.
             guard
                 let places = subscribers[topic]?.sorted(by: { (totals[$0], $0) < (totals[$1], $1) })
             else { continue }

@@ -12,9 +12,10 @@ struct TaskAssignor {
         let process: String
         /// The member's previous target, which may name tasks that are gone.
         let previous: Set<StreamsTask>
-        /// How far the state on its disk has come.
+        /// The offsets of the task state on the member's disk.
         var stored: [TaskID: Int64] = [:]
-        /// Its value of each client tag by which standbys are spread; all members have as many.
+        /// The member's value for each client tag by which standbys are spread; equally long for
+        /// all members.
         var tags: [String?] = []
     }
 
@@ -110,7 +111,7 @@ struct TaskAssignor {
         previous(.standby, of: task) + previous(.active, of: task) + storing(task)
     }
 
-    /// The tasks that each member has if all have as many, rounded up.
+    /// The number of tasks per member in an even distribution, rounded up.
     private func quota(withStandbys count: Int) -> Int {
         (holders.count + count + members.count - 1) / members.count
     }
@@ -178,10 +179,10 @@ struct TaskAssignor {
         }
     }
 
-    /// Puts each standby where it shares fewest client tags with the task's other copies.
+    /// Puts each standby where it shares the fewest client tags with the task's other copies.
     ///
-    /// That goes before its previous place, and that before balance. In a very large group only some
-    /// of the processes are compared for each standby, in turns.
+    /// Tags take priority over stickiness, and stickiness over balance. In a very large group, each
+    /// standby is compared on only a rotating subset of the processes.
     private mutating func spreadStandbys(_ tasks: [TaskID], _ copies: Int) {
         let quota = quota(withStandbys: tasks.count * copies)
         let perProcess = max(1, tasks.count * copies * copies * members[0].tags.count)
@@ -209,7 +210,7 @@ struct TaskAssignor {
         }
     }
 
-    /// A tag that the process lacks counts as shared: nothing says that it is elsewhere.
+    /// A tag that the process lacks counts as shared, since the process may be in the same place.
     private func sharedTags(of process: Int, with others: [Int]) -> Int {
         let own = members[threads[process][0]].tags
         return others.reduce(0) { sum, other in

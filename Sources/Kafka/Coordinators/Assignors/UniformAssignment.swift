@@ -25,7 +25,7 @@ struct UniformAssignment {
     }
 
     private var pools: [Pool] = []
-    /// Each member's partitions per pool, in lists that are never empty and give from their end.
+    /// Each member's partitions per pool; lists are never empty, and moves take from their end.
     private var owned: [[Int: [Partition]]]
     private var loads: [Int]
 

@@ -1,6 +1,6 @@
 import KafkaMessages
 
-/// What has happened to a shard's groups since the last ``GroupCoordinatorShard/takeActivity()``.
+/// The activity of a shard's groups since the last ``GroupCoordinatorShard/takeActivity()``.
 package struct GroupActivity: Sendable {
     /// How far a group's consumers have advanced its offsets in a topic.
     package struct Consumption: Sendable, Equatable {
@@ -19,7 +19,8 @@ package struct GroupActivity: Sendable {
         }
     }
 
-    /// Whether the shard began to lead since: ``changed`` has all groups, and nothing was counted.
+    /// Whether the shard has just become leader; then ``changed`` has all groups, and nothing was
+    /// counted.
     package var isFirst = false
     /// The groups whose offsets changed, and those that were created or removed.
     package var changed: Set<String> = []
@@ -43,7 +44,7 @@ struct GroupActivityCounter {
         }
     }
 
-    /// What a commit would add, if it succeeds.
+    /// The consumption that a commit adds if it succeeds.
     ///
     /// Resets and consumers that assign their own partitions both commit from outside the group.
     /// Only a consumer sends the leader epoch of its last record, and not every client does.

@@ -11,7 +11,7 @@ final class GroupContext {
     let settings: GroupSettings
     /// Milliseconds since 1970.
     let wallMilliseconds: () -> Int64
-    /// A new random text each time.
+    /// Returns a new random string on each call.
     let memberSuffix: () -> String
     /// The node's current metadata; not for replay.
     let image: () -> MetadataImage
@@ -20,7 +20,7 @@ final class GroupContext {
     let memory: MemberMemory
     let writes = Writes()
     let decisions: DecisionQueue
-    /// While the shard fails its writes because it no longer leads.
+    /// Set while the shard fails its writes because it has lost leadership.
     var isUnloading = false
     var names: GroupNames
 
@@ -41,7 +41,7 @@ final class GroupContext {
         decisions = DecisionQueue(writes)
     }
 
-    /// The whole must fit into a string of the log, however long the prefix.
+    /// The id must fit into a string field of the log, however long the prefix.
     func memberID(prefix: String) -> String {
         let start = String(String.UnicodeScalarView(prefix.wireText.unicodeScalars.prefix(255)))
         return String(wireBytes: start.utf8) + "-" + memberSuffix()
@@ -62,7 +62,7 @@ final class GroupContext {
 
     /// The error for a member of a group that does not exist.
     ///
-    /// Clients stop for good on Kafka's `GROUP_ID_NOT_FOUND`. A member whose group is on a link's
+    /// Clients treat Kafka's `GROUP_ID_NOT_FOUND` as fatal. A member whose group is on a link's
     /// source must join again instead, and then starts from the committed offsets.
     var missingGroupError: ErrorCode {
         image().links.expectsMovedClients ? .unknownMemberId : .groupIdNotFound
@@ -127,8 +127,8 @@ struct GroupNames {
     }
 }
 
-/// The earliest deadline of all groups of a coordinator, or a time before it: of what is put off it
-/// does not hear.
+/// A lower bound on the earliest deadline of a coordinator's groups; postponements do not update
+/// it.
 final class EarliestDeadline {
     private(set) var time = Int64.max
 
@@ -137,12 +137,12 @@ final class EarliestDeadline {
     func reset() { time = .max }
 }
 
-/// What the members of a coordinator's groups take, in bytes.
+/// The memory that the members of a coordinator's groups use, in bytes.
 final class MemberMemory {
     /// An estimate of a member's entries in its group's tables.
     private static let bytesPerMember = 768
 
-    /// Of names, metadata and assignments.
+    /// The bytes of names, metadata and assignments.
     private(set) var bytes = 0
     private let charge: MemoryCharge
 

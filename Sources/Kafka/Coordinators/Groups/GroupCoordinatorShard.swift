@@ -6,8 +6,8 @@ import ServerDefaults
 /// The groups of one partition of `__consumer_offsets`: routes each request and record to the
 /// ``OffsetStore`` or to the group's membership protocol.
 ///
-/// Deadlines are milliseconds of a monotonic clock, and times in the log milliseconds since 1970. A
-/// reply that promises something is given only after the write that it depends on.
+/// Deadlines are milliseconds of a monotonic clock, and times in the log are milliseconds since
+/// 1970. A reply that acknowledges a change is sent only after that change is committed.
 package final class GroupCoordinatorShard: CoordinatorShard {
     package typealias Reply = GroupReply
     package typealias Action = GroupAction
@@ -30,8 +30,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ///   - settings: limits and times.
     ///   - wallMilliseconds: the time of day, in milliseconds since 1970.
     ///   - image: the node's current metadata, for the topics and configurations of groups.
-    ///   - observer: hears what happens to groups while this coordinator leads.
-    ///   - memberSuffix: gives a new random text each time, for member ids.
+    ///   - observer: receives the events of groups while this coordinator leads.
+    ///   - memberSuffix: returns a new random string on each call, for member ids.
     package init(
         settings: GroupSettings,
         wallMilliseconds: @escaping () -> Int64,
@@ -120,7 +120,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         context.writes.finish(id, Self.translated(code), now: now)
     }
 
-    /// What a client of the coordinator makes of a failure to append.
+    /// Maps an append's error to the error that the coordinator's client gets.
     private static func translated(_ code: ErrorCode) -> ErrorCode {
         switch code {
         case .none: .none
@@ -190,7 +190,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         return effects
     }
 
-    /// Makes a decision on a group in its turn; a refusal is the caller's answer.
+    /// Queues a decision on a group; a refusal becomes the caller's response.
     private func decide(
         on id: String,
         for caller: Caller?,
@@ -280,7 +280,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ) -> GroupEffects {
         let id = request.groupId
         let caller = Caller(token: token) { code in
-            // The id that a full group had given out is void.
+            // The id that a full group had assigned is invalid.
             .joinFailure(code, memberID: code == .groupMaxSizeReached ? "" : request.memberId)
         }
         let joinClassicGroup: DecisionQueue.Decision = { [unowned self] effects, now in
@@ -395,7 +395,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             ?? (context.names.contains(id) ? .idle(since: .min) : nil)
     }
 
-    /// Commits offsets, but for those in `refused`, for the reason given there.
+    /// Commits offsets, except those in `refused`, which fail with the given error.
     package func commitOffsets(
         _ request: OffsetCommitRequest,
         version: Int16 = 8,
@@ -573,7 +573,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         )
     }
 
-    /// A classic group; as in Kafka, a group of another kind is dead to this request.
+    /// Describes a classic group; as in Kafka, a group of another type is reported as dead.
     package func describe(_ id: String) -> DescribeGroupsResponse.DescribedGroup {
         if let group = classicGroups[id] { return group.description }
         let hasOnlyOffsets =

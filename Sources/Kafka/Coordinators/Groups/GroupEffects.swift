@@ -7,7 +7,8 @@ package typealias GroupEffects = CoordinatorEffects<GroupReply, GroupAction>
 /// Work that the group coordinator needs done outside.
 package enum GroupAction: Sendable {
     case resolvePatterns(PatternQuery)
-    /// One attempt to tell the partitions' leaders; its outcome goes to ``ShareCoordinator``.
+    /// One attempt to send the intents to the partitions' leaders; its outcome goes to
+    /// ``ShareCoordinator``.
     case changeShareState(group: String, [ShareIntent])
 }
 
@@ -34,8 +35,8 @@ package enum GroupReply: Sendable, Equatable {
     case undo(MetadataError?)
     /// The outcome of a link's ``GroupUpdate``.
     case followed(ErrorCode)
-    /// The commits that came before have their outcome.
+    /// All earlier commits have finished.
     case commitsEnded
-    /// There is nobody to be answered.
+    /// The client has disconnected, so no response is sent.
     case clientIsGone
 }

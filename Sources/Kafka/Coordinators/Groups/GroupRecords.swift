@@ -12,7 +12,7 @@ enum GroupRecords {
         case streams(group: String, StreamsChange)
         case act(group: String, number: Int64, PositionAct?)
         case kept(KeptOffsetChange)
-        /// Of a kind this version does not know.
+        /// A record type that this version does not know.
         case unknown
     }
 
@@ -154,8 +154,8 @@ enum GroupRecords {
 
     /// The header with the id of the offset's topic, 16 bytes.
     ///
-    /// Kafka 4.1 has a field for it, in values of version 4, which many a tool that reads this topic
-    /// cannot read.
+    /// Kafka 4.1 has a field for it in values of version 4, which many tools that read this topic
+    /// cannot parse.
     private static let topicIDName = "topic.id"
 
     private static func topicIDHeader(_ id: KafkaUUID) -> [Record.Header] {
@@ -167,7 +167,7 @@ enum GroupRecords {
 
     private static func decodeGroup(_ bytes: ByteSlice) throws(MalformedBytes) -> GroupMetadataValue
     {
-        // The group keeps parts of it for long, and the batch around it is not wanted.
+        // Copied, so that the long-lived group does not retain the whole batch.
         var reader = ByteReader(bytes.copied())
         let version = try reader.readInt16()
         guard GroupMetadataValue.validVersions.contains(version) else {

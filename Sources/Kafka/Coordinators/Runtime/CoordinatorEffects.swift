@@ -7,11 +7,11 @@ package struct ReplyToken: Hashable, Sendable {
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// A record of a coordinator's log; without a value it takes its key away.
+/// A record of a coordinator's log; without a value it is a tombstone.
 package struct CoordinatorRecord: Sendable, Equatable {
     package let key: ByteSlice
     package let value: ByteSlice?
-    /// What Kafka's formats have no place for.
+    /// Data for which Kafka's formats have no field.
     package let headers: [Record.Header]
 
     package init(key: ByteSlice, value: ByteSlice?, headers: [Record.Header] = []) {
@@ -47,7 +47,7 @@ package struct CoordinatorWrite: Sendable {
     package let kind: Kind
 }
 
-/// What a shard wants done, in order.
+/// The replies, writes and actions that a shard requests, in order.
 package struct CoordinatorEffects<Reply: Sendable, Action: Sendable>: Sendable {
     package var replies: [(token: ReplyToken, reply: Reply)] = []
     /// The outcome of each goes to ``CoordinatorShard/appendFinished(_:_:now:)``.

@@ -12,9 +12,9 @@ package protocol CoordinatorShard: AnyObject {
     associatedtype Action: Sendable
     typealias Effects = CoordinatorEffects<Reply, Action>
 
-    /// Takes in a committed record; `isLoading` unless this node leads.
+    /// Applies a committed record; `isLoading` unless this node leads.
     ///
-    /// A new shard replays the segments on a worker thread, so this must use nothing of a loop.
+    /// A new shard replays the segments on a worker thread, so this must not use an event loop.
     func replay(_ record: CoordinatorRecord, from origin: RecordOrigin, isLoading: Bool)
 
     /// Ends the transaction whose records were replayed with that producer id.
@@ -23,7 +23,8 @@ package protocol CoordinatorShard: AnyObject {
     /// This node leads in that Raft term, and has replayed all that earlier leaders committed.
     func lead(epoch: Int32, now: Int64) -> Effects
 
-    /// This node no longer leads: answers every waiting request, and keeps only what the log says.
+    /// This node has lost leadership: fails every waiting request, and keeps only the committed
+    /// state.
     func unload() -> Effects
 
     /// A write is committed and replayed (`.none`), or failed with a produce's error code.
@@ -46,7 +47,7 @@ package protocol CoordinatorShard: AnyObject {
     /// The names of the groups or transactional ids, sorted.
     var snapshotKeys: [String] { get }
 
-    /// What the log says of one name, in as few records as possible.
+    /// The committed state of one key, in as few records as possible.
     func records(of key: String) -> [CoordinatorRecord]
 }
 

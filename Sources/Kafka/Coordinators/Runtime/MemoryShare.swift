@@ -2,7 +2,7 @@ import Synchronization
 
 /// A node's limit on one kind of replicated state, over all its replicas and event loops.
 ///
-/// Only leaders ask for admission. What a log has committed is always charged, also beyond the limit.
+/// Only leaders check the limit. Committed state is always charged, even beyond the limit.
 package final class MemoryShare: Sendable {
     package let limit: Int
     fileprivate let used = Atomic(0)
@@ -22,7 +22,7 @@ package final class MemoryShare: Sendable {
     }
 }
 
-/// What one replica takes of a share, for as long as this object lives.
+/// The bytes that one replica takes from a share; they are returned when this object is released.
 package final class MemoryCharge {
     package let share: MemoryShare
     package var bytes = 0 {

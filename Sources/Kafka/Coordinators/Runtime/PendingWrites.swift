@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// A shard's writes that have no outcome yet, each with what follows from its outcome.
+/// A shard's writes in flight, each with its completion.
 final class PendingWrites<Reply: Sendable, Action: Sendable> {
     typealias Effects = CoordinatorEffects<Reply, Action>
     typealias Completion = (ErrorCode, inout Effects, _ now: Int64) -> Void

@@ -82,7 +82,8 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
                 #endif
                 observer.record(.resumed, id: id)
             } else {
-                // The start is by another node's clock: whatever it says, one timeout is the most.
+                // The start time comes from another node's clock, so the wait is capped at one
+                // timeout.
                 let timeout = Int64(max(0, metadata.timeoutMilliseconds))
                 let elapsed = max(0, wallMilliseconds()) - max(0, metadata.startTimestamp)
                 progress.timeoutDeadline = now + timeout - min(max(0, elapsed), timeout)
@@ -123,7 +124,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             return effects
         }
         let progress = track(id)
-        // Held, a duplicate could end the next transaction, which has the same epoch.
+        // A duplicate that was held could end the next transaction, which has the same epoch.
         if progress.phase != .idle, case .end(_, let producer, .original) = request {
             let mismatch = transactions[id]?.mismatch(with: producer)
             let reply = mismatch.map { unconfirmed(TransactionReply($0)) }
@@ -178,7 +179,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
 
     /// Replaces any earlier hold, and replies once no transaction has only some commit markers.
     ///
-    /// Until the hold ends no commit marker is sent; EndTxn is still answered.
+    /// Until the hold ends no commit marker is sent; EndTxn still gets its response.
     package func holdCommits(
         _ id: UInt64,
         drainDeadline: Int64,

@@ -43,7 +43,7 @@ package enum TransactionProtocol: Int16, Sendable {
     case epochPerTransaction = 2
 }
 
-/// What the log says of one transactional id; timestamps are milliseconds since 1970.
+/// The committed state of one transactional id; timestamps are milliseconds since 1970.
 package struct TransactionMetadata: Equatable, Sendable {
     package var producer: ProducerIdentity
     /// The producer id before the last transition; differs from the current one after a rotation.

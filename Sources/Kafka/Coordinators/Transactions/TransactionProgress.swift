@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// What only the leader knows of a transactional id that is open or being changed.
+/// The leader's volatile state for a transactional id that is open or being changed.
 final class TransactionProgress {
     /// One step at a time per id; requests wait in every phase but `idle`.
     enum Phase: Equatable {

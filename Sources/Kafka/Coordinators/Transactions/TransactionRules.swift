@@ -134,7 +134,8 @@ struct TransactionRules {
         )
     }
 
-    /// In the original protocol nothing tells a late request from that of the next transaction.
+    /// In the original protocol, a late request cannot be distinguished from that of the next
+    /// transaction.
     private func end(
         _ metadata: TransactionMetadata,
         _ outcome: TransactionMarker.Outcome,

@@ -15,12 +15,12 @@ struct ClassicMember {
     var assignment = ByteSlice()
     var awaitingJoin: ReplyToken?
     var awaitingSync: ReplyToken?
-    /// Milliseconds; later than that without a sign of life, and the member is out.
+    /// In milliseconds; the member is removed if no heartbeat arrives by then.
     var sessionDeadline: Int64
-    /// Whether its SyncGroup of this generation has come.
+    /// Whether the member's SyncGroup for this generation has arrived.
     var hasSynced = false
 
-    /// What it tells of itself, and what it is given.
+    /// The size of the member's names, metadata and assignment.
     var byteCount: Int {
         let names = id.utf8.count + clientID.utf8.count + (instanceID?.utf8.count ?? 0)
         return names + assignment.count + Self.byteCount(of: protocols)
@@ -30,15 +30,17 @@ struct ClassicMember {
         protocols.reduce(0) { $0 + $1.name.utf8.count + $1.metadata.count }
     }
 
-    /// Whether it must give signs of life: not while it waits for us.
+    /// Whether the session timeout applies; it does not while the member waits for a response.
     var isWatched: Bool { awaitingJoin == nil && awaitingSync == nil }
 
     func metadata(of name: String) -> ByteSlice {
         protocols.first { $0.name == name }?.metadata ?? ByteSlice()
     }
 
-    /// Whether it wants the same of one protocol; a consumer's metadata also has what it owned, and
-    /// when.
+    /// Whether both members subscribe to the same topics in a protocol.
+    ///
+    /// The metadata may still differ, since a consumer's also has its owned partitions and
+    /// generation.
     func subscribes(like other: ClassicMember, by name: String) -> Bool {
         let (own, others) = (metadata(of: name), other.metadata(of: name))
         if own == others { return true }
@@ -54,7 +56,7 @@ struct ClassicMember {
     }
 }
 
-/// A group: its members, and where they are in the rebalance.
+/// A classic group: its members, and the state of its rebalance.
 final class ClassicGroup {
     /// Where a group is in its rebalance.
     ///
@@ -70,9 +72,9 @@ final class ClassicGroup {
     var state = State.empty
     /// Milliseconds since 1970, because it goes into the log.
     var stateSince: Int64
-    /// What the log says of the group; members and generation run ahead of it.
+    /// The group as committed to the log; the members and the generation may be ahead of it.
     var committed: GroupMetadataValue?
-    /// New ids of static members are on their way there, and others have come since.
+    /// Whether new ids of static members are being written, and whether more have arrived since.
     var isWritingReplacements = false
     var hasMoreReplacements = false
     var generation: Int32 = 0
@@ -80,14 +82,14 @@ final class ClassicGroup {
     var protocolName: String?
     var leader: String?
     private(set) var members = ClassicMembers()
-    /// Ids given out to members that have not come back with them yet, and until when.
+    /// The deadlines of member ids that were assigned, but not used in a JoinGroup yet.
     private var pendingMembers: [String: Int64] = [:]
     /// When the join phase ends whether all have joined or not.
     var joinDeadline: Int64? { didSet { note(joinDeadline) } }
-    /// While a group that was empty gathers its first members: how much longer it may.
+    /// The remaining initial delay, while a group that was empty waits for its first members.
     var initialDelayLeft: Int64?
     var hasNewMember = false
-    /// When members that have not synced are put out.
+    /// When members that have not sent SyncGroup are removed.
     var syncDeadline: Int64? { didSet { note(syncDeadline) } }
     /// The write of the assignment under way, if any.
     var assignmentWrite: UInt64?
@@ -115,7 +117,7 @@ final class ClassicGroup {
 
     var isEmpty: Bool { members.isEmpty }
 
-    /// Without members, and nobody is about to become one.
+    /// Whether the group has neither members nor pending members.
     var isIdle: Bool { state == .empty && isEmpty && pendingMembers.isEmpty }
 
     func member(_ id: String) -> ClassicMember? { members[id] }
@@ -159,7 +161,7 @@ final class ClassicGroup {
         return member
     }
 
-    /// A static member comes back under a new id, in the place of the old.
+    /// Replaces a static member that has rejoined under a new id.
     func replace(_ old: String, with member: ClassicMember) {
         update(old) { $0 = member }
         if leader == old { leader = member.id }
@@ -179,7 +181,7 @@ final class ClassicGroup {
         memory.add(-id.utf8.count, members: -1)
     }
 
-    /// Whether the time of any was over.
+    /// Removes the expired pending members, and returns whether there were any.
     func removePending(dueAt now: Int64) -> Bool {
         let due = pendingMembers.filter { $0.value <= now }
         for id in due.keys { removePending(id) }
@@ -188,7 +190,7 @@ final class ClassicGroup {
 
     // MARK: Deadlines
 
-    /// Tells again of every deadline it has.
+    /// Reports all of the group's deadlines to ``EarliestDeadline`` again.
     func noteDeadlines() {
         note(joinDeadline)
         note(syncDeadline)

@@ -2,7 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 
-/// The classic groups of a shard, and what the log says of them.
+/// The classic groups of a shard, and their committed records.
 ///
 /// A leader's groups run ahead of the log: only an assignment is committed before members see it.
 final class ClassicGroups {
@@ -36,7 +36,7 @@ final class ClassicGroups {
 
     private func remove(_ group: ClassicGroup) {
         group.state = .dead
-        // Deleted twice, the name may be another group's by now.
+        // If the group is removed twice, its id may belong to another group by now.
         guard groups[group.id] === group else { return }
         groups[group.id] = nil
         if group.committed != nil { recordCount -= 1 }
@@ -45,7 +45,7 @@ final class ClassicGroups {
 
     // MARK: The log
 
-    /// Takes in a committed record; its members only where no live group is ahead of it.
+    /// Applies a committed record; its members are loaded only if no live group is ahead of it.
     func replay(_ id: String, _ value: GroupMetadataValue?, isLoading: Bool) {
         if let value {
             let live = groups[id]
@@ -85,7 +85,7 @@ final class ClassicGroups {
                 rebalanceTimeout: Int64(entry.rebalanceTimeout),
                 protocols: [(value.protocol ?? "", entry.subscription)],
                 assignment: entry.assignment,
-                // Its session is kept by the node that leads.
+                // Only the leader tracks sessions.
                 sessionDeadline: .max
             )
             if group.member(member.id) == nil { group.add(member) }
@@ -105,7 +105,7 @@ final class ClassicGroups {
         for group in active { resume(group.id, now: now, &effects) }
     }
 
-    /// Takes over a group as the log has it: members get a whole session to find their coordinator.
+    /// Resumes a group from the log; members get a full session timeout to find their coordinator.
     func resume(_ id: String, now: Int64, _ effects: inout GroupEffects) {
         guard let group = groups[id], !context.isUnloading else { return }
         group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
@@ -121,7 +121,7 @@ final class ClassicGroups {
         }
     }
 
-    /// Fails the requests that wait in a group, and replaces it with what the log says.
+    /// Fails a group's waiting requests, and replaces the group with its committed state.
     func revert(_ group: ClassicGroup, failingWith code: ErrorCode, _ effects: inout GroupEffects) {
         group.updateAll { member in
             if let token = member.awaitingJoin {

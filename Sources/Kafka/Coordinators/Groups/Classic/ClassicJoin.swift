@@ -15,7 +15,7 @@ struct ClassicJoin {
         rebalance = ClassicRebalance(context: context)
     }
 
-    /// Returns why the member may not join; `nil` when it was or will be replied to.
+    /// Returns why the member may not join; `nil` if the reply was or will be sent.
     func join(_ joining: Joining, _ effects: inout GroupEffects) -> ErrorCode? {
         let request = joining.request
         let replaced = request.groupInstanceId.flatMap {
@@ -84,7 +84,8 @@ struct ClassicJoin {
         if group.isPending(id) {
             guard request.groupInstanceId == nil else { return .unknownMemberId }
             group.removePending(id)
-            // Many may have been given an id: who comes back first is in.
+            // More ids may have been assigned than the group can take; the first members to rejoin
+            // get in.
             guard !isFull(group) else {
                 rebalance.tryCompleteJoin(group, joining.now, &effects)
                 return .groupMaxSizeReached
@@ -100,7 +101,7 @@ struct ClassicJoin {
             rebalance.tryCompleteJoin(group, joining.now, &effects)
         case .completingRebalance:
             if member.hasSameProtocols(as: joining.protocols) {
-                // Its reply got lost.
+                // The member's earlier response was lost.
                 rebalance.reply(joining.token, with: group, member: id, &effects)
             } else {
                 updateMember(joining, group, &effects)
@@ -192,7 +193,8 @@ struct ClassicJoin {
             $0.awaitingJoin = nil
             $0.hasSynced = true
         }
-        // The new id must be known after a restart before the member is told of it.
+        // The new id must be committed before the member receives it, so that it survives a
+        // restart.
         let assignments = Dictionary(
             uniqueKeysWithValues: group.members.map { ($0.id, $0.assignment) }
         )

@@ -1,9 +1,8 @@
 import Bytes
 
-/// A classic group's members in the order in which they joined, indexed for all that one
-/// member's request asks.
+/// A classic group's members in join order, indexed so that one member's request needs no scan.
 struct ClassicMembers: Sequence {
-    /// A removed member leaves `nil`, until those are the majority.
+    /// A removed member leaves `nil`; the array is compacted once most slots are `nil`.
     private var slots: [ClassicMember?] = []
     private var firstSlot = 0
     private var slotsByID: [String: Int] = [:]
@@ -39,7 +38,7 @@ struct ClassicMembers: Sequence {
         set(slots.count - 1, to: member)
     }
 
-    /// The new member keeps the place, and may have another id.
+    /// The new member keeps the position, and may have another id.
     mutating func replace(_ id: String, with member: ClassicMember) {
         if let slot = slotsByID[id] { set(slot, to: member) }
     }

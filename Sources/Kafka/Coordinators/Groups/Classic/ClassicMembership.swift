@@ -16,7 +16,7 @@ struct ClassicMembership {
 
     // MARK: SyncGroup
 
-    /// Returns the error; `nil` when the request was or will be answered.
+    /// Returns the error; `nil` if the reply was or will be sent.
     func sync(
         _ request: SyncGroupRequest,
         _ token: ReplyToken,
@@ -154,7 +154,7 @@ struct ClassicMembership {
         var id = memberID
         if let instance {
             guard let member = group.member(instance: instance) else { return .unknownMemberId }
-            // An administrator names the instance alone.
+            // An administrator gives only the instance id.
             guard memberID.isEmpty || memberID == member.id else { return .fencedInstanceId }
             id = member.id
         }
@@ -163,8 +163,8 @@ struct ClassicMembership {
         return .none
     }
 
-    /// Nobody is there any more to be told how the rebalance ends; the member has its session to come
-    /// back.
+    /// Drops a waiting request whose connection has closed; the member has a session timeout to
+    /// rejoin.
     func clientIsGone(
         _ token: ReplyToken,
         group id: String,
@@ -200,7 +200,7 @@ struct ClassicMembership {
 
     // MARK: Time
 
-    /// Ends what has taken too long, and notes the deadlines that remain.
+    /// Handles the expired deadlines, and notes those that remain.
     func expire(now: Int64, _ effects: inout GroupEffects) {
         // A group that is being converted must write nothing; its sessions restart if that fails.
         for group in groups.active where !context.decisions.isWriting(group.id) {

@@ -7,11 +7,13 @@ import ServerDefaults
 struct ClassicRebalance {
     unowned let context: GroupContext
 
-    /// Writes down the new ids of static members before anybody is told.
+    /// Commits the new ids of static members before any member receives them.
     ///
-    /// The rebalance may end at another coordinator, which would take them for others.
+    /// The rebalance may end at another coordinator, which would otherwise not recognize these
+    /// members.
     func writeReplacements(in group: ClassicGroup, _ effects: inout GroupEffects) {
-        // A whole group may restart: one write is under way at a time, for all that came meanwhile.
+        // A whole group may restart, so one write is in flight at a time and batches the waiting
+        // changes.
         guard !group.isWritingReplacements else {
             group.hasMoreReplacements = true
             return
@@ -42,14 +44,14 @@ struct ClassicRebalance {
             if code != .none {
                 refuseUnwritten(in: group, code, now, &effects)
             } else if hasMore && group.assignmentWrite == nil {
-                // An assignment that is on its way names all members.
+                // An assignment write in flight includes all members anyway.
                 writeReplacements(in: group, &effects)
             }
             tryCompleteJoin(group, now, &effects)
         }
     }
 
-    /// Members whose ids are in no log ask again without one.
+    /// Fails the joins of members whose ids could not be written; they retry without an id.
     private func refuseUnwritten(
         in group: ClassicGroup,
         _ code: ErrorCode,
@@ -70,7 +72,7 @@ struct ClassicRebalance {
         }
     }
 
-    /// Tells a member of the generation that is.
+    /// Sends a member the JoinGroup response for the current generation.
     func reply(
         _ token: ReplyToken,
         with group: ClassicGroup,
@@ -87,8 +89,8 @@ struct ClassicRebalance {
         response.memberId = id
         response.skipAssignment = skipsAssignment
         if let formerLeader {
-            // Before version 9 a restarted static leader would assign again: it is told that its
-            // old id leads, and fetches its old assignment.
+            // Before version 9 a restarted static leader would compute a new assignment. So the
+            // response names its old id as the leader, and it fetches its old assignment.
             response.leader = formerLeader
         } else if group.leader == id {
             response.members = group.members.map { member in
@@ -153,7 +155,7 @@ struct ClassicRebalance {
         group.updateAll { member in
             if let token = member.awaitingSync {
                 effects.replies.append((token, .syncFailure(code)))
-                // Its session may have ended while it waited for us.
+                // The member's session may have expired while it waited for the response.
                 member.sessionDeadline = now + member.sessionTimeout
             }
             member.awaitingSync = nil
@@ -168,17 +170,17 @@ struct ClassicRebalance {
         completeJoin(group, now, &effects)
     }
 
-    /// Milliseconds between two looks at a write that the group waits for.
+    /// Milliseconds between checks of a write that the group waits for.
     private static let writePause: Int64 = 100
 
-    /// The time to join is up.
+    /// Ends or extends the join phase at its deadline.
     func joinDeadlinePassed(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
         if group.isWritingReplacements {
             group.joinDeadline = now + Self.writePause
             return
         }
         if let left = group.initialDelayLeft {
-            // Somebody came during the delay: wait a little for more.
+            // A member joined during the delay, so wait for more.
             if group.hasNewMember && left > 0 {
                 let extra = min(context.settings.options.initialRebalanceDelay, left)
                 group.initialDelayLeft = left - extra
@@ -197,7 +199,7 @@ struct ClassicRebalance {
             group.remove(member.id)
         }
         if !group.isEmpty, !group.members.contains(where: { $0.awaitingJoin != nil }) {
-            // Only static members, none of them back yet: they have their session to come.
+            // All members are static and none has rejoined yet; wait until their sessions expire.
             group.joinDeadline = now + group.longestRebalanceTimeout
             return
         }

@@ -31,7 +31,7 @@ extension GroupReply {
 }
 
 extension LeaveGroupResponse {
-    /// Answers each member of the request with the result of `leave`.
+    /// Builds the response from the result of `leave` for each member of the request.
     init(
         _ request: LeaveGroupRequest,
         version: Int16,

@@ -3,7 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
 
-/// Who sends a request to the coordinator.
+/// The client that sends a request to the coordinator.
 package struct GroupClient: Sendable {
     package let clientID: String
     package let host: String
@@ -24,7 +24,7 @@ package struct GroupClient: Sendable {
     }
 }
 
-/// A JoinGroup on its way.
+/// A JoinGroup request that is being handled.
 struct Joining {
     let request: JoinGroupRequest
     let client: GroupClient
@@ -57,7 +57,7 @@ struct Joining {
             ? Int64(request.sessionTimeoutMs) : Int64(request.rebalanceTimeoutMs)
     }
 
-    /// Clients name a handful; all are compared with those of all members.
+    /// Clients list only a few protocols, and each is compared with those of all members.
     private static let maxProtocols = 100
     private static let maxMetadataBytes = 1 << 20
 
@@ -78,7 +78,7 @@ struct Joining {
             && protocols.allSatisfy { $0.name.wireByteCount <= limit }
     }
 
-    /// Without the request around them.
+    /// Copies of the protocols, which do not retain the request's buffer.
     var ownProtocols: [(name: String, metadata: ByteSlice)] {
         protocols.map { ($0.name, $0.metadata.copied()) }
     }

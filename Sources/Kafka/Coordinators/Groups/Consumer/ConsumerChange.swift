@@ -128,7 +128,7 @@ extension PartitionAssignment {
         self.init(
             epoch: message.memberEpoch,
             previousEpoch: message.previousMemberEpoch,
-            // The state that assumes least: the member has to confirm what it revoked.
+            // An unknown state is treated conservatively: the member must confirm its revocations.
             state: State(rawValue: message.state) ?? .unrevoked,
             assigned: partitions(message.assignedPartitions),
             revoking: partitions(message.partitionsPendingRevocation)

@@ -2,13 +2,13 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 
-/// What a member says of itself; its topic names are sorted and distinct.
+/// The metadata that a member reports; its topic names are sorted and distinct.
 typealias MemberSubscription = ConsumerGroupMemberMetadataValue
 
 typealias PartitionAssignment = MemberAssignment<PartitionID>
 
 extension ConsumerGroupMemberMetadataValue: GroupMember {
-    /// A member that has said nothing yet.
+    /// The metadata of a member that has reported nothing yet.
     static var blank: MemberSubscription {
         var subscription = MemberSubscription()
         (subscription.instanceId, subscription.rackId) = (nil, nil)
@@ -42,7 +42,7 @@ struct ConsumerGroup: ReconciledGroup {
     let id: String
     private(set) var epochRecord: ConsumerGroupMetadataValue?
     private(set) var targetRecord: ConsumerGroupTargetAssignmentMetadataValue?
-    /// By member id; whoever has a subscription is a member.
+    /// By member id; the keys define the group's membership.
     private(set) var members = LayeredMap<String, MemberSubscription>()
     private(set) var targets = LayeredMap<String, PartitionSet>()
     private(set) var assignments = LayeredMap<String, PartitionAssignment>()

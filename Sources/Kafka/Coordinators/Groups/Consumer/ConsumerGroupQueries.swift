@@ -1,7 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 
-/// Builds the answer to ConsumerGroupDescribe.
+/// Builds the response to ConsumerGroupDescribe.
 struct ConsumerGroupQueries {
     let group: ConsumerGroup
 

@@ -53,10 +53,11 @@ final class ConsumerGroups: ReconciledGroups {
         migration.downgradeIfAllClassic(entry.group, &effects)
     }
 
-    /// The write may have been the result of patterns.
+    /// The failed write may have held resolved patterns, so they are resolved again.
     func writeFailed(of id: String) { table[id]?.state.patterns.invalidate() }
 
-    /// Notes what a member with this pattern may see; after a change of the ACLs it is resolved again.
+    /// Records which topics a member with this pattern may see; an ACL change resolves the pattern
+    /// again.
     func note(_ visibility: any TopicVisibility, for pattern: String, in id: String) {
         guard let entry = table[id] else { return }
         let before = entry.state.visibility.updateValue(visibility, forKey: pattern)

@@ -5,9 +5,9 @@ import Patterns
 
 /// One ConsumerGroupHeartbeat: a member joins, reports what it owns, or leaves.
 struct ConsumerHeartbeat {
-    /// Milliseconds after which a member asks again whose pattern is being resolved.
+    /// The heartbeat interval, in milliseconds, while a member's pattern is being resolved.
     private static let patternPollInterval: Int64 = 500
-    /// The shortest heartbeat interval that a postponed assignment gives.
+    /// The minimum heartbeat interval while an assignment is postponed.
     private static let leastInterval: Int64 = 50
 
     let request: ConsumerGroupHeartbeatRequest
@@ -143,7 +143,7 @@ struct ConsumerHeartbeat {
         return member
     }
 
-    /// A null field is unchanged, except in a join, which says everything.
+    /// A null field is unchanged, except in a join, which sends all fields.
     private func subscription(from old: MemberSubscription?) -> MemberSubscription {
         var new = isJoin ? .blank : old ?? .blank
         new.instanceId = request.instanceId ?? old?.instanceId

@@ -9,7 +9,8 @@ package struct PatternQuery: Sendable {
     package let group: String
     package let patterns: [String]
     package let image: MetadataImage
-    /// Per pattern, what the member that used it last may see; none before its first heartbeat.
+    /// Per pattern, the topics that its last user may see; missing before that member's first
+    /// heartbeat.
     package let visibility: [String: any TopicVisibility]
 
     /// Sorted; its cost grows with the number of topics.
@@ -37,7 +38,7 @@ struct TopicsVersion: Equatable {
 
 /// When to resolve the patterns of one group again.
 struct PatternRefresh {
-    /// The least milliseconds between two resolutions.
+    /// The minimum time between two resolutions, in milliseconds.
     private static let interval: Int64 = 1_000
 
     private enum State {

@@ -29,7 +29,7 @@ struct ClassicAdapter {
                 try draft.replace(old, with: member)
             }
         } else if isNew && joining.client.version >= 4 {
-            // Nothing is kept of the id: any id may join a consumer group.
+            // The id is not stored, because any id may join a consumer group.
             effects.replies.append(
                 (caller.token, .joinFailure(.memberIdRequired, memberID: member))
             )

@@ -7,7 +7,7 @@ import ServerDefaults
 
 /// Converts a group between the classic and the consumer protocol, in one atomic write.
 struct GroupMigration {
-    /// What the log takes as one batch, less the records' own headers.
+    /// The log's batch size limit, less the records' own headers.
     private static let maxWriteBytes = 12 << 20
     /// Assignors whose assignments carry no user data that a member needs.
     private static let standardAssignors = ["range", "roundrobin", "sticky", "cooperative-sticky"]
@@ -45,7 +45,7 @@ struct GroupMigration {
         // From here on the classic group writes nothing, which would follow its tombstone.
         classicGroups.revert(classic, failingWith: .rebalanceInProgress, &effects)
         context.decisions.write(records, of: id, &effects) { code, effects, now in
-            // A write that timed out may have been replayed all the same.
+            // A write that timed out may have been replayed anyway.
             classicGroups.removeIfDeleted(id)
             classicGroups.resume(id, now: now, &effects)
             completion(code, &effects, now)

@@ -1,7 +1,7 @@
-/// The commits of offsets that have no outcome yet, and who reads offsets once they have.
+/// The offset commits in flight, and the readers that wait for them.
 struct CommitsUnderWay {
     private struct OfGroup {
-        /// In the order in which they came.
+        /// In arrival order.
         var commits: ArraySlice<UInt64> = []
         /// Each with the last commit that came before it.
         var readers: [(token: ReplyToken, last: UInt64)] = []
@@ -14,14 +14,14 @@ struct CommitsUnderWay {
 
     var sortedGroups: [String] { groups.keys.sorted() }
 
-    /// - Returns: What names the commit when it ends.
+    /// - Returns: The id to pass to ``end(_:of:)``.
     mutating func begin(of group: String) -> UInt64 {
         count += 1
         groups[group, default: OfGroup()].commits.append(count)
         return count
     }
 
-    /// - Returns: The readers that have nothing to wait for any more.
+    /// - Returns: The readers that have no more commits to wait for.
     mutating func end(_ commit: UInt64, of group: String) -> [ReplyToken] {
         guard var left = groups.removeValue(forKey: group) else { return [] }
         if left.commits.first == commit {

@@ -6,7 +6,7 @@ package struct CommittedOffset: Equatable, Sendable {
     package var leaderEpoch: Int32
     package var metadata: String
     package var commitTimestamp: Int64
-    /// Zero if it is not known: another topic may have the name by now.
+    /// Zero if unknown; another topic may have the name by now.
     package var topicID = KafkaUUID.zero
     /// When it expires, if the commit named a retention time; milliseconds since 1970.
     package var expireTimestamp: Int64?

@@ -1,6 +1,6 @@
 import KafkaMessages
 
-/// Who commits offsets, as the request names them.
+/// The sender of an offset commit, as the request identifies it.
 struct Committer {
     enum Source: Equatable {
         case offsetCommit(version: Int16)
@@ -19,7 +19,7 @@ struct Committer {
     /// The generation or the member epoch; negative for a committer outside the group.
     let epoch: Int32
     let source: Source
-    /// Asked for only if `epoch` is not current.
+    /// Called only if `epoch` is not current.
     let partitions: () -> [Partition]
 
     /// A transactional producer that names no member, which every group accepts.

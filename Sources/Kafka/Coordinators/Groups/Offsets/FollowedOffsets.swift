@@ -13,7 +13,7 @@ package struct GroupOffset: Sendable, Equatable {
     }
 }
 
-/// What a group has in this cluster on some mirrored topics.
+/// A group's local state on some mirrored topics.
 package struct LocalGroup: Sendable, Equatable {
     /// The numbers are on the wire.
     package enum Use: UInt8, Sendable {

@@ -1,4 +1,4 @@
-/// What a group's members do with its offsets, which decides whether they may be removed.
+/// How a group's members use its offsets, which decides whether the offsets may be removed.
 enum GroupUsage: Equatable {
     /// Without members, since that wall-clock time; `.min` if only the commits' own age counts.
     case idle(since: Int64)

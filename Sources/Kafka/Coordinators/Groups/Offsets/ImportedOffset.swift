@@ -26,12 +26,14 @@ package struct ImportedOffset: Sendable, Equatable {
 }
 
 extension GroupCoordinatorShard {
-    /// Commits those of the positions that rewind nothing, unless the group consumes here.
+    /// Commits the positions that move forward, unless the group consumes in this cluster.
     ///
     /// This is all that a link can do below feature level 4; see ``FollowedOffsets``.
-    /// `NON_EMPTY_GROUP` says that the group is behind, and left alone for that reason.
+    /// `NON_EMPTY_GROUP` means that the group is behind, but was not changed because it consumes
+    /// here.
     ///
-    /// They carry no leader epoch: the source's mean nothing in this cluster's logs.
+    /// The offsets carry no leader epoch, because the source's epochs mean nothing in this
+    /// cluster's logs.
     package func importOffsets(
         _ positions: [ImportedOffset],
         of group: String,

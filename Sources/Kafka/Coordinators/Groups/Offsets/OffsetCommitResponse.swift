@@ -2,7 +2,7 @@ import KafkaMessages
 import KafkaProtocol
 
 extension OffsetCommitResponse {
-    /// Answers the partitions in `refused` with their errors, and all others with `code`.
+    /// Reports the given errors for the partitions in `refused`, and `code` for all others.
     package init(
         _ request: OffsetCommitRequest,
         _ refused: [TopicPartition: ErrorCode],

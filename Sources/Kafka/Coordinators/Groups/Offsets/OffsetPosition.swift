@@ -1,10 +1,10 @@
 import Bytes
 import KafkaProtocol
 
-/// The header by which a rewritten offset keeps its place in the log's order: 8 bytes.
+/// The header by which a rewritten offset keeps its original log position: 8 bytes.
 ///
-/// A snapshot writes an offset again, behind the records of transactions that are still open. By its
-/// new position it would win over their later commits.
+/// A snapshot writes an offset again, after the records of transactions that are still open. At its
+/// new position it would override their later commits.
 extension CoordinatorRecord {
     private static let positionHeader = "log.position"
 

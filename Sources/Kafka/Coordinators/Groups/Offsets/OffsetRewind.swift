@@ -1,15 +1,16 @@
 import KafkaMessages
 import KafkaProtocol
 
-/// Takes the offsets of one partition of `__consumer_offsets` back into logs that have lost their end.
+/// Rewinds the offsets in one partition of `__consumer_offsets` to the ends of logs that lost
+/// records.
 ///
-/// A group would otherwise skip the records that get those offsets again.
+/// A group would otherwise skip the new records that reuse those offsets.
 package struct OffsetRewind {
     private var table = OffsetTable()
 
     package init() {}
 
-    /// Passes over what it cannot read, as a coordinator does.
+    /// Skips unreadable records, as a coordinator does.
     package mutating func replay(_ batch: RecordBatch) {
         guard !batch.isControl else {
             if let marker = TransactionMarker(batch) { _ = table.end(marker) }

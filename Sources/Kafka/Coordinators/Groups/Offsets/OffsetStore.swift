@@ -13,26 +13,27 @@ final class OffsetStore {
     /// The accepted offsets of one request.
     struct Commit {
         var records: [CoordinatorRecord] = []
-        /// Only if they were asked for.
+        /// Filled only if the caller requests the moves.
         var moves: [OutsideCommits.Move] = []
         /// The names under which it overwrites offsets of another topic.
         var displacedTopics: [String] = []
         var advances = GroupActivityCounter.Advances()
     }
 
-    /// Of the records that one request becomes: the group's name is in each.
+    /// The limit for the records of one request, each of which repeats the group id.
     private static let maxCommitBytes = 16 << 20
 
-    /// Of the group's name over all its offsets: deleting the group takes a record for each.
+    /// The limit for the group id times its offsets, since deleting the group writes a record per
+    /// offset.
     private static let maxRepeatedNameBytes = 32 << 20
 
-    /// An offset of that age, in a topic that is not known, is in one that was deleted.
+    /// An offset of this age whose topic is unknown belongs to a deleted topic.
     private static let unknownTopicTimeout: Int64 = 3_600_000
 
     private unowned let context: GroupContext
     private(set) var table = OffsetTable()
     private var commitsUnderWay = CommitsUnderWay()
-    /// `nil` until this leader is asked for it.
+    /// `nil` until activity is first requested from this leader.
     var activity: GroupActivityCounter?
     private let charge: MemoryCharge
     private(set) lazy var history = PositionHistory(context, self)
@@ -44,7 +45,7 @@ final class OffsetStore {
 
     // MARK: The log
 
-    /// Takes in `record`, which says `offset` of that partition.
+    /// Applies `record`, which was decoded as `offset` at `key`.
     func replay(
         _ offset: CommittedOffset?,
         at key: OffsetTable.Key,
@@ -138,7 +139,7 @@ final class OffsetStore {
         }
     }
 
-    /// Commits offsets, but for those in `refused`, for the reason given there.
+    /// Commits offsets, except those in `refused`, which fail with the given error.
     ///
     /// `failure` is why the committer may not commit at all; `requester` is set if the commit comes
     /// from outside an empty group.
@@ -254,8 +255,7 @@ final class OffsetStore {
 
     // MARK: OffsetFetch
 
-    /// Replies once the group's commits that came before have their outcome: offsets read from then
-    /// on have them.
+    /// Replies once the group's earlier commits have finished, so that a later read sees them.
     func awaitCommits(of group: String, token: ReplyToken) -> GroupEffects {
         var effects = GroupEffects()
         if !commitsUnderWay.delay(token, of: group) {
@@ -459,7 +459,7 @@ extension OffsetStore.Commit {
 }
 
 extension GroupSettings {
-    /// Kafka holds the number of UTF-16 units against `offset.metadata.max.bytes`, not of bytes.
+    /// Kafka compares `offset.metadata.max.bytes` with the number of UTF-16 units, not of bytes.
     fileprivate func allows(metadata: String) -> Bool {
         metadata.wireByteCount <= GroupRecords.maxNameBytes
             && metadata.wireText.utf16.count <= options.offsetMetadataMaxBytes

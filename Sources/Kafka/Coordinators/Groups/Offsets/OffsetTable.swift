@@ -25,7 +25,7 @@ struct OffsetTable {
         func belongs(to id: KafkaUUID) -> Bool { offset.topicID == id || offset.topicID == .zero }
     }
 
-    /// What a group has for one partition; never empty.
+    /// A group's offsets for one partition; never empty.
     struct Slot: Equatable {
         var committed: Entry?
         /// By producer id.

@@ -1,9 +1,9 @@
 import ClusterMetadata
 
 extension GroupRecords.Decoded {
-    /// Has no default, so that new state cannot come without its row in the inventory.
+    /// The switch has no default, so that new state cannot be added without a row in the inventory.
     ///
-    /// `nil` for a group's members, who join again after every event that ends their coordinator.
+    /// `nil` for a group's members, which rejoin after every event that ends their coordinator.
     var kind: StateKind? {
         switch self {
         case .offset, .act, .kept: .positions

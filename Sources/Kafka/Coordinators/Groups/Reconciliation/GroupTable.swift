@@ -1,9 +1,9 @@
-/// What only the leader knows of a group, beyond its timers; it ends with the leadership.
+/// The leader's volatile state for a group, besides its timers; it ends with the leadership.
 protocol LeaderState {
     init()
 }
 
-/// A shard's groups of one kind, as the log has them, each with what only the leader knows.
+/// A shard's committed groups of one kind, each with the leader's volatile state.
 final class GroupTable<Group: ReconciledGroup, State: LeaderState> {
     /// When a member is removed; milliseconds of the monotonic clock.
     struct Deadlines {

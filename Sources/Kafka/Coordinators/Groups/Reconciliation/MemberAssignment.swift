@@ -36,7 +36,7 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
 
     var owned: [Resource] { Array(assigned.keys) + revoking.keys }
 
-    /// What a static member keeps when it leaves and is expected back.
+    /// The assignment that a static member keeps when it leaves temporarily.
     var paused: MemberAssignment {
         var paused = self
         (paused.epoch, paused.revoking) = (Self.pausedEpoch, [:])
@@ -45,7 +45,7 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
         return paused
     }
 
-    /// What the successor of a static member begins with.
+    /// The initial assignment of a static member's successor.
     var inherited: MemberAssignment {
         var inherited = self
         (inherited.epoch, inherited.previousEpoch) = (0, 0)

@@ -3,7 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// What a member of a ``ReconciledGroup`` says of itself.
+/// The metadata that a member of a ``ReconciledGroup`` reports.
 protocol GroupMember {
     var rebalanceTimeoutMs: Int32 { get }
     /// Whether the member speaks JoinGroup, SyncGroup and Heartbeat.
@@ -170,7 +170,7 @@ protocol GroupDraft {
     var group: Group { get }
     var changes: [Group.Change] { get }
     var image: MetadataImage { get }
-    /// The least milliseconds between two target assignments.
+    /// The minimum time between two target assignments, in milliseconds.
     var assignmentInterval: Int32 { get }
 
     /// Raises the group epoch if the draft's changes, or with `checksTopics` the metadata, require it.

@@ -15,9 +15,10 @@ protocol ReconciledGroups: AnyObject {
     func draft(of id: String) -> Draft
     /// In milliseconds.
     func sessionTimeout(of member: Draft.Group.Member, in id: String) -> Int32
-    /// Starts what the state of a group calls for, after each decision and on becoming the leader.
+    /// Starts any work that the group's state requires, after each decision and on becoming the
+    /// leader.
     func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects)
-    /// A write of the group has failed; it may have been replayed all the same.
+    /// A write of the group has failed; it may have been replayed anyway.
     func writeFailed(of id: String)
 }
 
@@ -38,7 +39,7 @@ extension ReconciledGroups {
 
     // MARK: Decisions
 
-    /// Checks that a new group of this kind may have the id; a classic group is the caller's matter.
+    /// Checks that a new group of this kind may have the id; the caller handles a classic group.
     func checkNew(_ id: String) throws(GroupRefusal) {
         guard context.names.isHeld(id, onlyBy: [.offsets, .classic]) else {
             throw GroupRefusal(
@@ -102,7 +103,7 @@ extension ReconciledGroups {
         let subjects = changes.map(\.subject)
         context.decisions.write(changes.map { $0.record(group: id) }, of: id, &effects) {
             [unowned self] code, effects, now in
-            // A write that timed out may have been replayed all the same.
+            // A write that timed out may have been replayed anyway.
             for subject in subjects { updateTimers(of: subject, in: id, code == .none, now: now) }
             guard code == .none else {
                 caller?.fail(code, &effects)
@@ -126,7 +127,7 @@ extension ReconciledGroups {
         var draft = draft(of: request.groupId)
         var leaving: Set<String> = []
         let response = LeaveGroupResponse(request, version: version) { member, instance in
-            // An administrator names the instance alone.
+            // An administrator gives only the instance id.
             let named = member.isEmpty ? instance.flatMap { draft.group.instances[$0] } : nil
             do throws(GroupRefusal) {
                 leaving.insert(try draft.group.identify(named ?? member, instance: instance))
@@ -193,7 +194,7 @@ extension ReconciledGroups {
         }
     }
 
-    /// Gives every member of the group a whole session.
+    /// Gives every member of the group a full session timeout.
     func startSessions(of id: String, now: Int64) {
         guard let group = self[id] else { return }
         for member in group.members.all.keys {

@@ -2,7 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 
-/// What a recovery point keeps of a share group: its partitions, and not its members.
+/// The part of a share group that a recovery point keeps: its partitions, but not its members.
 package struct SavedShareGroup: Sendable {
     package let id: String
     let topics: [KafkaUUID: ShareTopic]

@@ -4,14 +4,15 @@ import KafkaProtocol
 
 /// Resets and deletes the delivery state of share groups without members.
 ///
-/// Each request commits its intents, and is answered once the partitions' leaders have confirmed.
+/// Each request commits its intents, and gets its response once the partitions' leaders have
+/// confirmed.
 struct ShareAdministration {
     private static let unconfirmed =
         "the partition's leader has not confirmed the change; it takes effect once there is one"
 
     private let token: ReplyToken
     private unowned let groups: ShareGroups
-    /// Without one, the change is no act.
+    /// Without a requester, the change is not recorded as an act.
     private let requester: Requester?
 
     init(token: ReplyToken, groups: ShareGroups, by requester: Requester?) {

@@ -1,13 +1,13 @@
 import Bytes
 import KafkaMessages
 
-/// What a member of a share group says of itself; its topic names are sorted and distinct.
+/// The metadata that a member of a share group reports; its topic names are sorted and distinct.
 typealias ShareSubscription = ShareGroupMemberMetadataValue
 
 /// The partitions that a member of a share group was last given.
 struct ShareAssignment: Equatable {
     var epoch: Int32 = 0
-    /// The epoch of the heartbeat that was answered with `epoch`; that response may have been lost.
+    /// The epoch of the heartbeat whose response carried `epoch`; that response may have been lost.
     var previousEpoch: Int32 = 0
     var partitions: PartitionSet = [:]
 }

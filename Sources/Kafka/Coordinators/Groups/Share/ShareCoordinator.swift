@@ -3,7 +3,8 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaWire
 
-/// The requests about the share groups of a ``GroupCoordinatorShard``; valid while the shard lives.
+/// Handles requests about the share groups of a ``GroupCoordinatorShard``; must not outlive the
+/// shard.
 package struct ShareCoordinator {
     let groups: ShareGroups
 
@@ -26,7 +27,7 @@ package struct ShareCoordinator {
         return decide(on: request.groupId, for: caller, now: now) { heartbeat.run(&$0, now: $1) }
     }
 
-    /// What the coordinator last asked of the leaders of some partitions.
+    /// The state that the coordinator last requested from the leaders of some partitions.
     package struct StateVersion: Equatable, Sendable {
         fileprivate let partitions: [PartitionID]
         fileprivate let states: [ShareTopic.Partition?]

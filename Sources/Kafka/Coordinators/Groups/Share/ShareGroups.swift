@@ -26,7 +26,7 @@ final class ShareGroups {
         let completion: Completion
     }
 
-    /// Where the repetition of a group's intents stands.
+    /// The state of the retries of a group's intents.
     private enum Delivery {
         case due(at: Int64)
         /// Until the leaders' responses are committed.
@@ -35,7 +35,7 @@ final class ShareGroups {
 
     final class Entry {
         fileprivate(set) var group: ShareGroup
-        // Only the leader knows the rest.
+        // The remaining properties are the leader's volatile state.
         var target: Target?
         /// The topics for which every subscribed partition is known to have an intent.
         var checkedTopics: TopicsVersion?
@@ -109,7 +109,7 @@ final class ShareGroups {
 
     // MARK: Decisions
 
-    /// Above those of all earlier coordinators, whose terms were lower: the term is its upper half.
+    /// A state epoch above those of all earlier coordinators: its upper half is the Raft term.
     func nextStateEpoch() -> Int64 {
         lastStateEpoch = min(lastStateEpoch, .max - 1) + 1
         return lastStateEpoch
@@ -184,7 +184,7 @@ final class ShareGroups {
         guard !records.isEmpty else { return completion(.none, &effects, now) }
         context.decisions.write(records, of: id, &effects) {
             [unowned self] code, effects, now in
-            // A write that failed may have been replayed all the same.
+            // A write that failed may have been replayed anyway.
             for case .member(let member) in changes.map(\.subject)
             where self[id]?.members[member] == nil || entries[id]?.deadlines[member] == nil {
                 renewSession(of: member, in: id, now: now)
@@ -213,7 +213,8 @@ final class ShareGroups {
                 context.earliest.note(time)
             }
         }
-        // A completion is a decision; the end of the write in flight comes here again.
+        // A completion is a decision, so it waits for the write in flight, whose end calls this
+        // again.
         while !context.decisions.isWriting(id) {
             let isConfirmed = { (waiter: Waiter) in
                 !waiter.partitions.contains(where: entry.group.isPending)
@@ -274,7 +275,8 @@ final class ShareGroups {
         }
     }
 
-    /// Starts the groups wherever that needs no member; writes nothing for a group that has no such place.
+    /// Starts the groups in the partitions that need no member; writes nothing for a group that has
+    /// none.
     func startUnattended(now: Int64, _ effects: inout GroupEffects) {
         for id in entries.keys.sorted() { startUnattended(id, now: now, &effects) }
     }

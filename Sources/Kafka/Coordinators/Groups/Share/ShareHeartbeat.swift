@@ -8,9 +8,9 @@ import KafkaProtocol
 /// partitions. The second has the member's assignment, computed from what is committed by then.
 /// Nothing is revoked, because the partitions' leaders lock each record for one member.
 struct ShareHeartbeat {
-    /// Milliseconds after which a member asks again while partitions are starting.
+    /// The heartbeat intervals, in milliseconds, while partitions are starting.
     private static let pollInterval: (idle: Int64, working: Int64) = (100, 1_000)
-    /// The shortest heartbeat interval that a postponed assignment gives.
+    /// The minimum heartbeat interval while an assignment is postponed.
     private static let leastInterval: Int64 = 50
 
     let request: ShareGroupHeartbeatRequest
@@ -120,7 +120,8 @@ struct ShareHeartbeat {
         }
     }
 
-    /// Accepts a join while there is room, the member's epoch, and the one before it.
+    /// Accepts a join if the group is not full, and a heartbeat in the member's current or previous
+    /// epoch.
     private func checkAdmission(to group: ShareGroup) throws(GroupRefusal) {
         guard group.members[member] != nil else {
             let maxSize = groups.configuration(of: id).maxSize
@@ -163,7 +164,7 @@ struct ShareHeartbeat {
         }
         new.epoch = max(old.epoch, target.epoch, 1)
         var changes: [ShareChange] = []
-        // A new epoch is the only sign by which a lost response shows.
+        // Only a new epoch reveals that a member has missed a response.
         if new.epoch == old.epoch && new.partitions != old.partitions {
             new.epoch = group.nextEpoch
             changes.append(.epoch(new.epoch))
@@ -186,7 +187,7 @@ struct ShareHeartbeat {
         commit(changes, responder: response(new, interval: interval), now: now, &effects)
     }
 
-    /// What is still subscribed to and started, of a target that is older than the group.
+    /// The part of an outdated target that is still subscribed to and started.
     private func stillValid(
         _ partitions: PartitionSet,
         in group: ShareGroup,

@@ -13,9 +13,9 @@ package struct ImportedDelivery: Sendable, Equatable {
     }
 }
 
-/// What a link needs to know of a share group here.
+/// The local state of a share group that a link needs.
 package struct ShareGroupUse: Sendable, Equatable {
-    /// By its members; sorted.
+    /// The topics that the members subscribe to, sorted.
     package var subscribedTopics: [String] = []
     /// Whether a partition's leader has yet to confirm a change of its state.
     package var isChanging = false

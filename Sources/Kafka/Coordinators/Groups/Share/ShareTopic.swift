@@ -2,15 +2,15 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 
-/// What the coordinator knows of a share group's delivery state in the partitions of one topic.
+/// The coordinator's view of a share group's delivery state in the partitions of one topic.
 ///
 ///     absent ── subscription or reset ──► starting ── the leader confirms ──► started
 ///       ▲                                    ▲  └─────────────┐                │  │
 ///       │                                    └──── reset ─────│────────────────┘  │
 ///       └──── the leader confirms ──── deleting ◄─────────────┴──── deletion ─────┘
 ///
-/// Each entry into `starting` or `deleting` takes a new state epoch, and is committed before any
-/// leader hears of it. `restoring` is a `starting` with the state that an act has saved.
+/// Each entry into `starting` or `deleting` takes a new state epoch, and is committed before it is
+/// sent to any leader. `restoring` is a `starting` with the state that an act has saved.
 struct ShareTopic: Equatable, Sendable {
     enum Stage: Equatable, Sendable {
         case starting(ShareStart)
@@ -48,7 +48,8 @@ struct ShareTopic: Equatable, Sendable {
         }
     }
 
-    /// Whether the topic is gone for good; an image that lags behind its creation lacks it too.
+    /// Whether the topic is permanently deleted, rather than missing from an image that lags
+    /// behind.
     func isDeleted(_ id: KafkaUUID, in image: MetadataImage) -> Bool {
         image.storedTopic(id) == nil && firstRaftGroup < image.nextGroupID && !image.isRestoring
     }

@@ -129,7 +129,7 @@ extension TaskAssignment {
         self.init(
             epoch: message.memberEpoch,
             previousEpoch: message.previousMemberEpoch,
-            // These records count their states from 1. An unknown one assumes least.
+            // These records number their states from 1. An unknown state is treated conservatively.
             state: State(rawValue: message.state &- 1) ?? .unrevoked,
             assigned: tasks(message.activeTasks, message.standbyTasks),
             revoking: tasks(

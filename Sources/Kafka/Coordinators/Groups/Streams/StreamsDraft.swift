@@ -6,7 +6,7 @@ import KafkaProtocol
 struct StreamsDraft: GroupDraft {
     private(set) var group: StreamsGroup
     private(set) var changes: [StreamsChange] = []
-    /// Of the group's topology in `image`.
+    /// The layout of the group's topology in `image`.
     private(set) var layout: TopologyLayout?
     private(set) var offsets: TaskOffsets
     let image: MetadataImage

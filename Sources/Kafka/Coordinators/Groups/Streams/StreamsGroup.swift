@@ -1,6 +1,6 @@
 import KafkaMessages
 
-/// What a member of a streams group, one stream thread, says of itself.
+/// The metadata that a member of a streams group, one stream thread, reports.
 typealias StreamsMember = StreamsGroupMemberMetadataValue
 
 extension StreamsGroupMemberMetadataValue: GroupMember {

@@ -1,7 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 
-/// Builds what members and administrators are told of a whole streams group.
+/// Builds the parts of responses that describe a whole streams group.
 struct StreamsGroupQueries {
     private typealias Described = StreamsGroupDescribeResponse
     private typealias Heartbeat = StreamsGroupHeartbeatResponse

@@ -6,7 +6,7 @@ import KafkaProtocol
 struct StreamsHeartbeat {
     private typealias Response = StreamsGroupHeartbeatResponse
 
-    /// The shortest heartbeat interval that a postponed assignment gives.
+    /// The minimum heartbeat interval while an assignment is postponed.
     private static let leastInterval: Int64 = 50
 
     let request: StreamsGroupHeartbeatRequest
@@ -127,13 +127,14 @@ struct StreamsHeartbeat {
         let delay = groups.updateTarget(&draft, notBefore: firstAssignment, now: now)
         if request.shutdownApplication { draft.requestShutdown(by: member) }
         // Streams reports only when its tasks change. A member that lacks some of its tasks may be
-        // about to start them, or never hear of them and so never confirm their revocation. It
-        // first takes what it was given.
+        // about to start them, or may never receive them and so never confirm their revocation. So
+        // it must first take the tasks that it was given.
         let hasAssigned =
             reported.map { Set($0).isSuperset(of: before.assigned.keys) }
             ?? (groups.isConfirmed(member, in: id) == true)
         if hasAssigned || isJoin { draft.reconcile(member, reported: reported) }
-        // Only a group's first tasks need room: one that runs must be able to rebalance.
+        // Only a group's first tasks are checked against the memory limit: a running group must be
+        // able to rebalance.
         if !hadTasks { try groups.checkMemory(for: draft) }
 
         let after = draft.group.assignment(of: member)

@@ -61,16 +61,17 @@ extension Sequence<StreamsTask> {
     }
 }
 
-/// What a streams group may ask of its coordinator.
+/// The limits of a streams group.
 package enum StreamsLimits {
-    /// Of the names and configurations in a topology.
+    /// The total size of the names and configurations in a topology.
     package static let topologyBytes = 1 << 20
     /// Active tasks of a group; the assignor runs on the event loop.
     package static let tasks = 50_000
-    /// Of a member id, an instance id, a process id, a subtopology id, a rack or an endpoint's host.
+    /// The size of a member id, an instance id, a process id, a subtopology id, a rack or an
+    /// endpoint's host.
     package static let idBytes = 255
     /// Reported offsets that a group keeps for each of its tasks.
     package static let offsetsPerTask = 8
-    /// Of all client tags of a member.
+    /// The total size of a member's client tags.
     package static let tagBytes = 16 << 10
 }

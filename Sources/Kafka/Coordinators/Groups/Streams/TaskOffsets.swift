@@ -1,8 +1,8 @@
 import KafkaMessages
 
-/// How far the state stores of a group's members have come, as they last reported it.
+/// The offsets of the state stores of a group's members, as they last reported them.
 ///
-/// Only the leader knows it, and it is a hint: a report that does not fit is dropped.
+/// Only the leader has them, and they are hints: a report that does not fit is dropped.
 struct TaskOffsets {
     /// Each value is a sum over the changelogs of a task.
     struct Report {

@@ -1,7 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 
-/// What a heartbeat's response tells a member of its group.
+/// A status of the group that a heartbeat response reports to a member.
 package struct StreamsStatus: Error, Equatable {
     package enum Code: Int8, Sendable {
         case staleTopology, missingSourceTopics, incorrectlyPartitionedTopics

@@ -5,7 +5,7 @@ import KafkaProtocol
 /// What the undo of a ``PositionAct`` would do.
 package struct PositionPlan: Sendable, Equatable {
     package struct Change: Sendable, Equatable {
-        /// Its name now.
+        /// The topic's current name.
         package let topic: String
         package let topicID: KafkaUUID
         package let partition: Int32
@@ -16,13 +16,14 @@ package struct PositionPlan: Sendable, Equatable {
 
     package let isOfShareGroup: Bool
     package var changes: [Change] = []
-    /// Sentences for what would not come back.
+    /// Sentences that describe the positions that would not be restored.
     package var missing: [String] = []
 }
 
-/// Lists, undoes and purges the acts on the groups of a ``GroupCoordinatorShard``; valid while it lives.
+/// Lists, undoes and purges the acts on the groups of a ``GroupCoordinatorShard``; must not outlive
+/// the shard.
 ///
-/// A request is answered with ``GroupReply/undo(_:)``.
+/// The reply to a request is ``GroupReply/undo(_:)``.
 package struct GroupActUndo {
     /// The positions of an act that can return, under their topics' present names.
     private struct Restoration {

@@ -4,9 +4,9 @@ import KafkaMessages
 
 /// One record of ``KeptOffsets``; from feature level 4 on.
 struct KeptOffsetChange {
-    /// What has become of a deleted topic's offsets in one shard.
+    /// The status of a deleted topic's offsets in one shard.
     struct Status: Equatable {
-        /// The numbers are stored.
+        /// The raw values are stored.
         enum Stage: UInt8, BinaryCodable {
             case kept = 1
             /// Dropped to free memory.
@@ -16,7 +16,7 @@ struct KeptOffsetChange {
             case ended = 4
         }
 
-        /// The topic's deletion.
+        /// The id of the act that deleted the topic.
         let act: Int64
         let stage: Stage
         /// Milliseconds since 1970.
@@ -28,9 +28,9 @@ struct KeptOffsetChange {
         case keep(name: String, act: Int64)
         /// Moves them back.
         case restore(name: String)
-        /// Of snapshots alone.
+        /// Occurs only in snapshots.
         case offset(partition: Int32, OffsetTable.Entry, act: Int64)
-        /// For all groups; the record's own is empty.
+        /// Applies to all groups; the record's group id is empty.
         case status(Status)
     }
 

@@ -6,11 +6,12 @@ import KafkaProtocol
 import Platform
 #endif
 
-/// The offsets in topics that are deleted and kept, out of the clients' sight; they change only by replay.
+/// The offsets in deleted topics that are kept for undo, hidden from clients; they change only by
+/// replay.
 ///
-/// They outlive their groups, and the markers of transactions still settle those that were pending.
-/// A write that removes or overwrites offsets begins with ``keepRecords(of:in:)``, so none depends on
-/// the coordinator having heard of the deletion in time.
+/// They outlive their groups, and transaction markers still settle the pending ones. A write that
+/// removes or overwrites offsets begins with ``keepRecords(of:in:)``, so no write depends on the
+/// coordinator having seen the deletion in time.
 final class KeptOffsets {
     typealias Status = KeptOffsetChange.Status
 
@@ -53,7 +54,8 @@ final class KeptOffsets {
         case .restore(let name):
             let slots = table.extract(own, of: group) { _ in true }
             live.change(group) {
-                // Those of a topic that had the name meanwhile are later in the log, and would win.
+                // The offsets of a topic that had the name meanwhile are later in the log, and
+                // would override these.
                 _ = $0.extract(name, of: group) { !$0.belongs(to: id) }
                 $0.merge(slots, into: name, of: group)
             }

@@ -2,11 +2,11 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 
-/// Who changes a group's positions from outside.
+/// The party that changes a group's positions from outside the group.
 package struct Requester: Sendable {
-    /// `nil` if it is no client.
+    /// `nil` if the requester is not a client.
     let principal: String?
-    /// Tells the client's connection from all others; `nil` if it cannot be a consumer's.
+    /// Distinguishes the client's connection from all others; `nil` if it cannot be a consumer's.
     let connection: String?
 
     package init(principal: String?, connection: String? = nil) {
@@ -30,7 +30,7 @@ package struct SavedDelivery: Sendable, Equatable {
 
 /// A change of one group's positions, with the positions before it.
 package struct PositionAct: Sendable, Equatable {
-    /// The numbers are stored.
+    /// The raw values are stored.
     package enum Kind: UInt8, Sendable, BinaryCodable {
         case reset = 1
         case offsetDeletion = 2
@@ -41,7 +41,7 @@ package struct PositionAct: Sendable, Equatable {
     }
 
     struct Place: Hashable, Comparable {
-        /// Its name at the time.
+        /// The topic's name at the time of the act.
         let topic: String
         let id: PartitionID
 
@@ -51,7 +51,7 @@ package struct PositionAct: Sendable, Equatable {
     }
 
     enum Position: Equatable {
-        /// The group had none.
+        /// The group had no position.
         case absent
         case offset(CommittedOffset)
         case delivery(SavedDelivery)
@@ -98,7 +98,7 @@ extension PositionAct.Position {
 /// The records of an act; from feature level 4 on. Each adds its positions, and a tombstone ends the act.
 extension PositionAct {
     static let keyType: Int16 = 106
-    /// Of one record, unless a single position has more.
+    /// The size limit of one record, unless a single position is larger.
     private static let recordBytes = 256 << 10
 
     static func tombstone(_ number: Int64, of group: String) -> CoordinatorRecord {

@@ -12,9 +12,9 @@ import Platform
 /// their offsets, so the act is exact even while earlier commits are in flight.
 final class PositionActs {
     static let maxPerGroup = 32
-    /// Of a group's acts other than its latest.
+    /// The size limit of a group's acts other than its latest.
     private static let maxBytesPerGroup = 16 << 20
-    /// So many of the latest acts stay however little they moved the group.
+    /// This many of the latest acts are kept however little they moved the group.
     private static let protectedActs = 4
 
     private unowned let context: GroupContext
@@ -22,7 +22,7 @@ final class PositionActs {
     private(set) var groups: [String: [PositionAct]] = [:]
     /// One per position, so that large acts make the rewriting of the log rarer.
     private(set) var recordCount = 0
-    /// Not below the log's end, so that the number of an act that has left the log does not return.
+    /// Never below the log's end, so that the number of an act that has left the log is not reused.
     private var lastNumber: Int64 = 0
     private let charge: MemoryCharge
 
@@ -139,7 +139,7 @@ final class PositionActs {
 
     // MARK: Share groups
 
-    /// Of an act's delivery states; beyond it only start offsets are saved.
+    /// The size limit of an act's delivery states; beyond it only start offsets are saved.
     private static let maxProgressBytes = 4 << 20
 
     /// The partitions whose delivery state must be saved before it changes, sorted.

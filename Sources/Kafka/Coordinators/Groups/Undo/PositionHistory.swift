@@ -37,7 +37,7 @@ final class PositionHistory {
 
     func unload() { outsideCommits = OutsideCommits() }
 
-    // MARK: What precedes a change
+    // MARK: Records that precede a change
 
     /// `requester` is `nil` for a member or a transaction.
     func records(

@@ -2,11 +2,11 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
-/// Gives a shard's groups their positions in a topic that an undo is about to show; valid while the
-/// shard lives.
+/// Restores the positions of a shard's groups in a topic that an undo is about to show; must not
+/// outlive the shard.
 ///
-/// The shard's image must show the act as being undone. Each request can be repeated, and is answered
-/// with ``GroupReply/undo(_:)``.
+/// The shard's image must show the act as being undone. Each request can be repeated, and its reply
+/// is ``GroupReply/undo(_:)``.
 package struct TopicPositionUndo {
     unowned let shard: GroupCoordinatorShard
 
@@ -41,7 +41,7 @@ package struct TopicPositionUndo {
     /// Returns a deleted topic's offsets; share groups never lost their state in it.
     package func restore(_ act: UndoAct, as name: String, token: ReplyToken) -> GroupEffects {
         var effects = GroupEffects()
-        // Offsets may still be under the old name, if no leader has heard of the deletion.
+        // Offsets may still be under the old name, if no leader has seen the deletion.
         write(kept.keepAll(), token: token, &effects) { effects in
             let records = kept.restoreRecords(of: act.topicID, act: act.id, as: name)
             write(records, of: kept.returningGroups(in: act.topicID), token: token, &effects)
