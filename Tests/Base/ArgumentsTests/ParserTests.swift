@@ -97,7 +97,7 @@ enum Sample {
         #expect(error?.description == reason)
     }
 
-    @Test func `help and version are given despite problems`() throws {
+    @Test func `help and version are given despite errors`() throws {
         let help = try Sample.text("topic create --nonsense -h")
         #expect(help.hasPrefix("Usage: tool topic create TOPIC [N...] [options]\n"))
         #expect(help.contains("  --partitions, -p N  ") && help.contains("  --brokers "))

@@ -29,7 +29,7 @@ import Testing
         #expect(ByteSlice().prefix(1).isEmpty && ByteSlice().dropFirst(1).isEmpty)
     }
 
-    @Test func `the memory lives as long as any part of it`() {
+    @Test func `the memory stays allocated as long as any part of it is used`() {
         final class Witness {
             let body: () -> Void
             let bytes = ByteStorage(capacity: 8)

@@ -47,7 +47,7 @@ import Testing
         #expect(try Pattern(".{1,249}").matchesWhole(String(repeating: "a", count: 249)))
     }
 
-    @Test func `a pattern that would backtrack exponentially is answered`() throws {
+    @Test func `a pattern that would backtrack exponentially returns a result`() throws {
         let pattern = try Pattern("(a*)*(a|aa)+b")
         #expect(!pattern.matchesWhole(String(repeating: "a", count: 249)))
     }

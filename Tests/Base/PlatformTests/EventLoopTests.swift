@@ -245,7 +245,7 @@ import Testing
         #expect(hops.value == 5_000)
     }
 
-    @Test func `a timer fires while a loop stays awake for an answer that does not come`() async {
+    @Test func `a timer fires while a loop spins for a response that does not come`() async {
         let loop = RealEventLoop(index: 10, clock: Machine.platform.clock)
         let other = Machine.otherLoop
         // The alarm rings when a millisecond is full; in some of the rounds the last ping is before

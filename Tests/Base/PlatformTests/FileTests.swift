@@ -224,7 +224,7 @@ import Testing
 
     // MARK: Errors
 
-    @Test func `a full device is told from a broken one`() throws {
+    @Test func `a full device is distinguished from a broken one`() throws {
         let full = try files.open("/dev/full", .readWrite)
         #expect(reason { try write([1], to: full, at: 0) } == .noSpace)
     }
@@ -252,7 +252,7 @@ import Testing
         }
     }
 
-    @Test func `there is room on a disk that is there`() throws {
+    @Test func `an existing disk has free space`() throws {
         #expect(try files.availableBytes("/var/tmp") > 0)
         #expect(reason { _ = try files.availableBytes("/no/such/place") } == .notFound)
     }

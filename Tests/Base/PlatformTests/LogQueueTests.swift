@@ -48,7 +48,7 @@ private final class Destination: Sendable {
         #expect(queue.dropped.current == 0)
     }
 
-    @Test func `a blocked destination loses the oldest lines and is told how many`() {
+    @Test func `a blocked destination loses the oldest lines and gets their count`() {
         defer { worker.stop() }
         let queue = makeQueue(timeout: .milliseconds(1))
         destination.isBlocked.store(true, ordering: .sequentiallyConsistent)

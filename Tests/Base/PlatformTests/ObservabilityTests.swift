@@ -119,7 +119,7 @@ import Testing
         #expect(registry.prometheusText().hasSuffix("\nn \(text)\n"))
     }
 
-    @Test func `the process tells what it takes`() {
+    @Test func `the process reports its resource usage`() {
         ProcessMetrics.register(in: registry, version: "1")
         let lines = registry.prometheusText().split(separator: "\n")
         let values = lines.filter { !$0.hasPrefix("#") }.map { $0.split(separator: " ") }

@@ -208,8 +208,7 @@ import Testing
         }
     }
 
-    @Test func `a file shorter than was promised ends the connection, not the broker`() async throws
-    {
+    @Test func `a file shorter than announced ends the connection, not the broker`() async throws {
         let path = "/var/tmp/chronik-short-\(getpid())"
         let file = try Machine.platform.files.open(path, .replace)
         defer { try? Machine.platform.files.remove(path) }
@@ -225,14 +224,14 @@ import Testing
         }
     }
 
-    @Test func `a peer that has ended its own side still gets its answer`() async throws {
+    @Test func `a peer that has ended its own side still gets its response`() async throws {
         try await Machine.on {
             let (socket, plain) = try await Self.plainPair()
             #expect(send(plain, "question", 8, 0) == 8)
             #expect(shutdown(plain, Int32(SHUT_WR)) == 0)
             #expect(try await Self.read(100, from: socket) == Array("question".utf8))
             #expect(try await Self.read(100, from: socket).isEmpty)
-            try await socket.write(ByteRope(ByteSlice("answer")))
+            try await socket.write(ByteRope(ByteSlice("result")))
             socket.close()
             var buffer = [UInt8](repeating: 0, count: 100)
             #expect(recv(plain, &buffer, 100, 0) == 6)

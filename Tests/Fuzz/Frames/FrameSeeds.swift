@@ -24,7 +24,7 @@ enum FrameSeeds {
         let response = HelloResponse(versions: 1...1, refusal: .wrongNode, responder: identity)
         seeds.append(("hello", [2] + hello.bytes.dropFirst(Envelope.headerBytes).array))
         seeds.append(("hello-sealed", [2] + hello.bytes.array))
-        seeds.append(("answer", [2] + response.bytes.dropFirst(Envelope.headerBytes).array))
+        seeds.append(("response", [2] + response.bytes.dropFirst(Envelope.headerBytes).array))
         seeds.append(("sent", [3] + (0..<250).map { UInt8(truncatingIfNeeded: $0 * 67) }))
         return seeds
     }
@@ -94,13 +94,16 @@ enum FrameSeeds {
         )
         return messages.map { ($0, .messages([$1])) } + [
             ("all-messages", .messages(messages.map(\.1))),
-            ("beat", .heartbeat(NodeHeartbeat(sequence: 5, acknowledged: 4, incarnation: 1 << 60))),
+            (
+                "heartbeat",
+                .heartbeat(NodeHeartbeat(sequence: 5, acknowledged: 4, incarnation: 1 << 60))
+            ),
             ("snapshot-chunk", .snapshotChunk(chunk)),
-            ("snapshot-answer", .snapshotResponse(response)),
+            ("snapshot-response", .snapshotResponse(response)),
             ("call", .call(PeerCall(id: 300, operation: 2, payload: ByteSlice("question")))),
             (
-                "answer",
-                .response(PeerResponse(id: 300, isRefused: false, payload: ByteSlice("answer")))
+                "call-response",
+                .response(PeerResponse(id: 300, isRefused: false, payload: ByteSlice("result")))
             ),
         ]
     }

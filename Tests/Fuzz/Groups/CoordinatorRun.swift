@@ -101,7 +101,7 @@ final class CoordinatorRun {
             case .shareHeartbeat(let response): try Encoded.check(response, 1)
             case .shareOffsetsAltered(let response): try Encoded.check(response, 0)
             case .shareOffsetsDeleted(let response): try Encoded.check(response, 0)
-            default: finding("\(reply) answers a request about a share group")
+            default: finding("\(reply) is the response to a request about a share group")
             }
         }
         switch choice {
@@ -150,7 +150,7 @@ final class CoordinatorRun {
         for group in shard.list() { _ = shard.describe(group.id) }
         checkReplay()
         carryOut(shard.unload())
-        require(waiting.isEmpty, "\(waiting.count) requests were never answered")
+        require(waiting.isEmpty, "\(waiting.count) requests got no response")
     }
 
     // MARK: Effects
@@ -170,7 +170,7 @@ final class CoordinatorRun {
         for write in effects.writes { require(!write.records.isEmpty, "a write of no records") }
         for (token, reply) in effects.replies {
             guard let encode = waiting.removeValue(forKey: token) else {
-                finding("\(reply) answers what was answered before")
+                finding("\(reply) is a second response to a request")
             }
             if case .join(let response) = reply, Self.givesID(response) {
                 strings.remember(member: response.memberId)
@@ -250,7 +250,7 @@ final class CoordinatorRun {
         let request = consumers.heartbeat(&input, strings)
         let token = token {
             guard case .consumerHeartbeat(let response) = $0 else {
-                finding("\($0) answers a ConsumerGroupHeartbeat")
+                finding("\($0) is the response to a ConsumerGroupHeartbeat")
             }
             try Encoded.check(response, client.version)
         }
@@ -262,7 +262,7 @@ final class CoordinatorRun {
         let request = StreamsRequests.heartbeat(&input, strings, epochs: consumers.epochs)
         let token = token {
             guard case .streamsHeartbeat(let response, _) = $0 else {
-                finding("\($0) answers a StreamsGroupHeartbeat")
+                finding("\($0) is the response to a StreamsGroupHeartbeat")
             }
             try Encoded.check(response, 0)
         }
@@ -309,7 +309,7 @@ final class CoordinatorRun {
             version: version
         )
         let token = token {
-            guard case .join(let response) = $0 else { finding("\($0) answers a JoinGroup") }
+            guard case .join(let response) = $0 else { finding("\($0) responds to a JoinGroup") }
             try Encoded.check(response, version)
         }
         carryOut(shard.join(request, client, token: token, now: now))
@@ -328,7 +328,7 @@ final class CoordinatorRun {
             request.assignments.append(entry)
         }
         let token = token {
-            guard case .sync(let response) = $0 else { finding("\($0) answers a SyncGroup") }
+            guard case .sync(let response) = $0 else { finding("\($0) responds to a SyncGroup") }
             try Encoded.check(response, 5)
         }
         carryOut(shard.sync(request, token: token, now: now))
@@ -341,7 +341,9 @@ final class CoordinatorRun {
         request.generationId = Int32(input.byte())
         request.groupInstanceId = strings.instance(&input)
         let token = token {
-            guard case .heartbeat(let response) = $0 else { finding("\($0) answers a Heartbeat") }
+            guard case .heartbeat(let response) = $0 else {
+                finding("\($0) responds to a Heartbeat")
+            }
             try Encoded.check(response, 4)
         }
         carryOut(shard.heartbeat(request, token: token, now: now))
@@ -361,7 +363,7 @@ final class CoordinatorRun {
             request.members.append(member)
         }
         let token = token {
-            guard case .leave(let response) = $0 else { finding("\($0) answers a LeaveGroup") }
+            guard case .leave(let response) = $0 else { finding("\($0) responds to a LeaveGroup") }
             try Encoded.check(response, version)
         }
         carryOut(shard.leave(request, version: version, token: token, now: now))

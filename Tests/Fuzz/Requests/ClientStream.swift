@@ -51,9 +51,9 @@ enum ClientStream {
                     )
                     do {
                         try router.begin(frame, from: client, response)
-                        require(responses.count == 1, "\(responses.count) answers to a request")
+                        require(responses.count == 1, "\(responses.count) responses to a request")
                     } catch {
-                        require(responses.count == 0, "an answer to what was not begun")
+                        require(responses.count == 0, "a response to a request that was not begun")
                     }
                 }
                 require(expected.failure == nil, "\(expected.failure.debugDescription) passed")
@@ -129,7 +129,7 @@ final class BytesAsSocket: Socket, @unchecked Sendable {
     override func read(
         into buffer: UnsafeMutableRawBufferPointer
     ) async throws(NetworkError) -> Int {
-        require(buffer.count > 0, "a read into no room")
+        require(buffer.count > 0, "a read into an empty buffer")
         let most = wholeReads ? buffer.count : Self.draw(&generator)
         let piece = rest.prefix(min(most, buffer.count))
         piece.withUnsafeBytes { buffer.copyMemory(from: $0) }

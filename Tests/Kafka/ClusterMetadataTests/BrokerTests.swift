@@ -53,8 +53,8 @@ import Testing
         #expect(result.text.contains("node2:5001") && result.text.contains("other:5001"))
     }
 
-    @Test mutating func `a copied disk is refused while the first lives, here or under another id`()
-    {
+    @Test
+    mutating func `a copied disk is refused while the original runs, here or under another id`() {
         let elsewhere = register(Cluster.broker(2, run: 1, host: "copy"))
         #expect(elsewhere.code == .duplicateBrokerRegistration)
         #expect(elsewhere.text.contains("copy:5001") && elsewhere.text.contains("node2:5001"))
@@ -94,7 +94,8 @@ import Testing
         #expect(cluster.run(.replaceBroker(id: 7, directoryID: old)).code == .brokerIdNotRegistered)
     }
 
-    @Test mutating func `a silent broker is fenced once, and comes back when it is heard`() {
+    @Test
+    mutating func `an unresponsive broker is fenced once, and comes back with its heartbeats`() {
         #expect(cluster.silence(2) == 1 && cluster.silence(2) == 0)
         #expect(cluster.image.broker(2)?.isFenced == true)
         #expect(cluster.hear(2, run: 7) == 0)
@@ -158,7 +159,7 @@ import Testing
         #expect(stale.code == .staleBrokerEpoch)
     }
 
-    @Test mutating func `a broker that is heard with the disk that was given up keeps its place`() {
+    @Test mutating func `a broker that is live with the disk that was given up keeps its place`() {
         cluster.silence(2)
         let disk = Cluster.broker(2).directoryID
         #expect(cluster.run(.replaceBroker(id: 2, directoryID: disk)).code == ErrorCode.none)

@@ -99,7 +99,7 @@ import Testing
     }
 
     @Test(arguments: responses)
-    func `an answer is read as it was written, or refused`(_ result: MetadataResult) throws {
+    func `a result is read as it was written, or refused`(_ result: MetadataResult) throws {
         let bytes = result.encoded()
         #expect(try MetadataResult(decoding: bytes) == result)
         for count in 0..<bytes.count {
@@ -120,7 +120,7 @@ import Testing
         }
     }
 
-    @Test func `a message longer than an answer takes is cut`() throws {
+    @Test func `a message too long for a result is cut`() throws {
         let long = MetadataResult.refused(
             .init(.invalidConfig, String(repeating: "é", count: 70_000))
         )
@@ -160,7 +160,7 @@ import Testing
         #expect(carriedOut > 20_000)
     }
 
-    @Test func `damaged answers never trap`() {
+    @Test func `damaged results never trap`() {
         var generator = SeededGenerator(seed: 12)
         for round in 0..<20_000 {
             var bytes = Self.responses[round % Self.responses.count].encoded().array
@@ -175,7 +175,7 @@ import Testing
 
     // MARK: Sent again
 
-    @Test func `a topic asked for twice by one request is made once, with one answer`() {
+    @Test func `a topic asked for twice by one request is made once, with one result`() {
         var cluster = Cluster()
         let request = MetadataCommand.Request.createTopics(
             [.init(id: Self.id, name: "t", partitions: 2)],

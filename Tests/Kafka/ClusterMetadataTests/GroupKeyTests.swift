@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("rack.aware.assignment.tags", "zone, room", "zone,,room"),
+        ("rack.aware.assignment.tags", "zone, hall", "zone,,hall"),
         ("task.offset.interval.ms", "15000", "14999"), ("num.warmup.replicas", "20", "21"),
         ("acceptable.recovery.lag", "0", "-1"), ("assignor.name", "sticky", "uniform"),
     ])

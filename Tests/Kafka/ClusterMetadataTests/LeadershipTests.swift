@@ -56,7 +56,7 @@ import Testing
         )
     }
 
-    @Test mutating func `clients are not sent to a broker that is silent`() {
+    @Test mutating func `clients are not sent to an unresponsive broker`() {
         _ = report(leader: 2, epoch: 4)
         cluster.silence(2)
         #expect(view?.leader == -1 && view?.inSync == [1, 3] && view?.offline == [2])

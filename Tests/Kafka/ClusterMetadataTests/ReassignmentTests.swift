@@ -139,7 +139,8 @@ import Testing
         #expect(cluster.partition("t")?.beginning(on: 3) == .addedReplica(after: 1, index: 40))
     }
 
-    @Test mutating func `who joins is told of every term in which it may have been here before`() {
+    @Test
+    mutating func `an added replica learns every term in which it may have been a member before`() {
         #expect(reassign([1, 2]) == ErrorCode.none)
         // That 3 has left counts once it is known that the one who says so leads.
         #expect(report(.init(voters: [1, 2]), epoch: 5, commit: 90) == ErrorCode.none)

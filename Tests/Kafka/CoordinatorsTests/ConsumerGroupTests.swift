@@ -178,7 +178,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
 
     // MARK: Timeouts and failures
 
-    @Test func `a silent member is removed when its session ends`() throws {
+    @Test func `an unresponsive member is removed when its session ends`() throws {
         try coordinator.ask(.join("a"))
         try coordinator.ask(.join("b"))
         coordinator.wait(44_950)

@@ -84,7 +84,7 @@ import Testing
 
     // MARK: Describing
 
-    @Test func `a group is described through its life`() throws {
+    @Test func `a group is described in each of its states`() throws {
         #expect(coordinator.shard.describe("g").groupState == "Dead")
         let first = try coordinator.joined(coordinator.join(JoiningMember(client: "one"))).memberId
         var description = coordinator.shard.describe("g")

@@ -5,7 +5,7 @@ import KafkaProtocol
 import Testing
 
 @Suite struct GroupTimeTests {
-    @Test func `a member without a sign of life for a session is out`() throws {
+    @Test func `a member without a heartbeat for a session is removed`() throws {
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         coordinator.wait(9_000)
@@ -18,7 +18,7 @@ import Testing
         #expect(coordinator.heartbeat(members[1].id, generation: 2) == .unknownMemberId)
     }
 
-    @Test func `a commit is a sign of life`() throws {
+    @Test func `a commit counts as a heartbeat`() throws {
         let coordinator = Coordinator()
         let member = try coordinator.formGroup([JoiningMember()])[0]
         for offset in 0..<5 {
@@ -86,7 +86,7 @@ import Testing
         #expect(try coordinator.joined(second).generationId == 2)
     }
 
-    @Test func `members that never sync are out, those that did are told to rejoin`() throws {
+    @Test func `members that never sync are removed, those that did are asked to rejoin`() throws {
         let coordinator = Coordinator()
         let newMember = JoiningMember(session: 60_000, rebalance: 20_000)
         let leader = try coordinator.joined(coordinator.join(newMember)).memberId
@@ -99,7 +99,7 @@ import Testing
         #expect(coordinator.memberIDs() == [follower])
     }
 
-    @Test func `a member told to rejoin has a whole session to do it`() throws {
+    @Test func `a member asked to rejoin has a whole session to do it`() throws {
         let coordinator = Coordinator()
         let newMember = JoiningMember(session: 6_000, rebalance: 20_000)
         let leader = try coordinator.joined(coordinator.join(newMember)).memberId

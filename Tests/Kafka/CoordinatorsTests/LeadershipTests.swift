@@ -7,7 +7,9 @@ import Testing
 @Suite struct LeadershipTests {
     private let coordinator = Coordinator()
 
-    @Test func `whoever waits is told once to look for the coordinator again`() throws {
+    @Test func `a waiting request gets one error that makes it look for the coordinator again`()
+        throws
+    {
         let first = try coordinator.joined(coordinator.join(JoiningMember())).memberId
         let other = coordinator.join(JoiningMember())
         coordinator.join(JoiningMember(id: first))

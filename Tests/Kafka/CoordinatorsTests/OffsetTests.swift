@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `an offset is neither told nor seen before it is written`() throws {
+    @Test func `an offset is neither acknowledged nor visible before it is written`() throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.askToCommit([("t", 0, 5)])
         #expect(coordinator.isWaiting(token) && coordinator.offset("t") == nil)

@@ -106,7 +106,7 @@ import Testing
         #expect(try coordinator.joined(late).code == .unknownMemberId)
     }
 
-    @Test func `whoever is not known is told so`() throws {
+    @Test func `an unknown member gets an error that says so`() throws {
         let coordinator = Coordinator()
         #expect(
             try coordinator.joined(coordinator.join(JoiningMember(id: "x"))).code
@@ -226,7 +226,8 @@ import Testing
         #expect(coordinator.replayed().describe("g").groupState == "Empty")
     }
 
-    @Test func `a follower that repeats its join in a stable group is told what is`() throws {
+    @Test func `a follower that repeats its join in a stable group gets the current state`() throws
+    {
         let coordinator = Coordinator()
         let members = try coordinator.formGroup([JoiningMember(), JoiningMember()])
         let repeated = try coordinator.joined(coordinator.join(JoiningMember(id: members[1].id)))
@@ -248,7 +249,7 @@ import Testing
         #expect(try coordinator.joined(again).generationId == 3)
     }
 
-    @Test func `the same join sent twice is answered twice, the first with a retriable error`()
+    @Test func `the same join sent twice gets two responses, the first a retriable error`()
         throws
     {
         let coordinator = Coordinator()
@@ -260,7 +261,7 @@ import Testing
         #expect(try coordinator.joined(second).code == ErrorCode.none)
     }
 
-    @Test func `the assignment is told only once it is written`() throws {
+    @Test func `the assignment is returned only once it is written`() throws {
         let coordinator = Coordinator()
         let id = try coordinator.joined(coordinator.join(JoiningMember())).memberId
         coordinator.commitsAtOnce = false
@@ -281,7 +282,7 @@ import Testing
         #expect(coordinator.state() == "PreparingRebalance")
     }
 
-    @Test func `an assignment overtaken by a rebalance is not told`() throws {
+    @Test func `an assignment overtaken by a rebalance is not returned`() throws {
         let coordinator = Coordinator()
         let id = try coordinator.joined(coordinator.join(JoiningMember())).memberId
         coordinator.commitsAtOnce = false

@@ -242,7 +242,7 @@ struct DrawnNumbers {
             try incarnation.end()
             synced += incarnation.synced
         }
-        #expect(synced > 10, "the lives are too dull to prove anything")
+        #expect(synced > 10, "the runs are too dull to prove anything")
     }
 
     @Test func `a restart forgets nothing of a stable group`() throws {

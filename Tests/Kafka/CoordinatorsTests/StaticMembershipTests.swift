@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `in a rebalance too the new id is told only once it is written`(fails: Bool) throws {
+    func `in a rebalance too the new id is returned only once it is written`(fails: Bool) throws {
         let members = try pair()
         coordinator.commitsAtOnce = false
         let token = coordinator.join(JoiningMember(instance: "b", protocols: [("range", "new")]))
@@ -85,7 +85,7 @@ import Testing
         #expect(response.memberId.isEmpty == fails)
     }
 
-    @Test func `the new id is told only once it is written`() throws {
+    @Test func `the new id is returned only once it is written`() throws {
         let old = try pair()[1]
         coordinator.commitsAtOnce = false
         let token = coordinator.join(JoiningMember(instance: "b"))

@@ -65,7 +65,8 @@ struct ClusterClientTests {
         #expect(brokers.calls(of: .listGroups).map(\.node) == [1])
     }
 
-    @Test func `a silent broker times out without holding back the others' results`() throws {
+    @Test func `an unresponsive broker times out without holding back the others' results`() throws
+    {
         brokers.script = { $0.api == .listGroups && $0.node == 1 ? .silence : nil }
         let results = try brokers.run { cluster in
             await cluster.send(

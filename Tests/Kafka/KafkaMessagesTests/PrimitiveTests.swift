@@ -108,7 +108,7 @@ import Testing
 
     // MARK: Headers
 
-    @Test func `flexible versions have flexible headers, but for the answer to ApiVersions`() {
+    @Test func `flexible versions have flexible headers, except the ApiVersions response`() {
         #expect(APIKey.produce.requestHeaderVersion(for: 8) == 1)
         #expect(APIKey.produce.responseHeaderVersion(for: 8) == 0)
         #expect(APIKey.produce.requestHeaderVersion(for: 9) == 2)

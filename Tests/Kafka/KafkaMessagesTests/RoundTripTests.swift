@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: Subject.all)
-    func `bytes after the last field are told`(subject: Subject) throws {
+    func `bytes after the last field are reported`(subject: Subject) throws {
         func check<M: SampledMessage>(_ type: M.Type) throws {
             for version in M.validVersions {
                 let bytes = try M.sample(version: version).encoded(version: version)

@@ -32,16 +32,16 @@ import Testing
     }
 
     @Test(arguments: ["GET / HTTP/1.1", "POST /a", "HEAD /", "PUT /x"])
-    func `a browser is told so`(line: String) {
+    func `a browser is recognized`(line: String) {
         #expect(throws: FrameLengthError.http) { try check(Array(line.utf8)) }
     }
 
     @Test(arguments: 0...4 as ClosedRange<UInt8>)
-    func `a TLS handshake is told so`(minor: UInt8) {
+    func `a TLS handshake is recognized`(minor: UInt8) {
         #expect(throws: FrameLengthError.tls) { try check([0x16, 0x03, minor, 0x02]) }
     }
 
-    @Test func `every problem says what it is`() {
+    @Test func `every error has a description`() {
         let errors: [FrameLengthError] = [
             .http, .tls, .tooShort(3), .tooLong(9, limit: 8), .cutShort,
         ]
@@ -87,7 +87,7 @@ import Testing
         ] { #expect(code.isRetriable, "\(code.name)") }
     }
 
-    @Test func `no problem with a batch is reported as success`() {
+    @Test func `no error in a batch is reported as success`() {
         let errors: [InvalidBatch] = [
             .truncated(1), .length(1), .magic(0), .checksum(found: 0, stated: 1),
             .counts(records: 1, lastOffsetDelta: 1), .codec(5), .control, .transactional,

@@ -61,7 +61,7 @@ import Testing
         #expect(failure(bytes)?.errorCode == .invalidRecord)
     }
 
-    @Test func `an old message set shorter than a header is told by its magic`() {
+    @Test func `an old message set shorter than a header is recognized by its magic`() {
         #expect(
             failure(BatchFixture.altered { $0.patchBigEndian(Int8(1), at: 16) }.prefix(34))
                 == .magic(1)
@@ -143,7 +143,7 @@ import Testing
         #expect(failure(noSequence.bytes) == .producer(epoch: 0, sequence: -1))
     }
 
-    @Test func `a changed byte is told or harmless, and never stops the program`() {
+    @Test func `a changed byte is detected or harmless, and never stops the program`() {
         let made = BatchFixture.batch(records: 20).bytes
         var generator = SeededGenerator(seed: 11)
         for _ in 0..<5000 {

@@ -59,7 +59,7 @@ import Testing
         )
     }
 
-    @Test func `health tells every reason, and counts them`() async {
+    @Test func `health reports every reason, and counts them`() async {
         #expect(await get("/admin/cluster/health").body.hasPrefix(#"{"healthy":true,"counts":"#))
         view.health = ClusterHealth([
             .leaderless(topic: "t", partition: 3),

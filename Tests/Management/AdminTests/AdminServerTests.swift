@@ -54,7 +54,7 @@ import Testing
         )
     }
 
-    @Test func `requests are answered over one connection in their order`() async throws {
+    @Test func `requests on one connection get their responses in order`() async throws {
         let server = try start()
         defer { server.stop() }
         let one = "GET /admin/cluster/members HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -74,7 +74,7 @@ import Testing
         #expect(view.asked == "my-topic 0 1")
     }
 
-    @Test func `an answer that does not come in time is a 503, and a late one is dropped`()
+    @Test func `a response that does not come in time is a 503, and a late one is dropped`()
         async throws
     {
         var limits = AdminServer.Limits()
@@ -89,7 +89,7 @@ import Testing
         #expect(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
     }
 
-    @Test func `a loop that is stuck keeps nobody waiting, and probes of life do not need it`()
+    @Test func `a stuck loop keeps nobody waiting, and liveness probes do not need it`()
         async throws
     {
         var limits = AdminServer.Limits()
@@ -110,7 +110,7 @@ import Testing
         #expect(try await get("/admin/cluster/health", with: server).contains(" 200 OK"))
     }
 
-    @Test func `a stop ends those who wait, and what answers them later is dropped`() async throws {
+    @Test func `a stop ends waiting requests, and their late responses are dropped`() async throws {
         // Only the stop may end the wait, however late this task gets its turn to see it.
         var limits = AdminServer.Limits()
         limits.deadlineNanoseconds = .seconds(3600)

@@ -41,7 +41,7 @@ import Testing
         #expect(found == [expected])
     }
 
-    @Test func `what a stopped node does not explain is a problem of its own`() {
+    @Test func `what a stopped node does not explain is an issue of its own`() {
         let lost = Issue.leaderless(topic: "lost", partition: 0)
         let found = outline(
             [.nodeDown(3), .underReplicated(topic: "t", partition: 0, missing: [2, 3]), lost],
@@ -77,7 +77,7 @@ import Testing
         #expect(found == [expected])
     }
 
-    @Test func `the reports about one link are one problem, and equal ones are one line`() {
+    @Test func `the reports about one link are one issue, and equal ones are one line`() {
         let found = outline([
             .condition(node: 1, kind: "link_failed", message: "link a: x"),
             .condition(node: 2, kind: "link_failed", message: "link a: x"),

@@ -13,7 +13,7 @@ import Testing
         #expect(closed == [[], [], [2], [1], []])
     }
 
-    @Test func `not one that waits for the node, until it is answered`() {
+    @Test func `not one that waits for the node, until it has its response`() {
         var connections = OpenConnections(limit: 1)
         var closed = [connections.accept(1)]
         let first = connections.waitForNode(1)

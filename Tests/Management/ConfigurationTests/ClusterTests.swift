@@ -154,7 +154,7 @@ private let threeNodes = """
     }
 
     @Test(arguments: ["cluster", "start"])
-    func `a file tells all nodes`(_ command: String) throws {
+    func `one file configures all nodes`(_ command: String) throws {
         let (given, _) = try cluster(command, file: threeNodes)
         #expect(given.name == "trial" && given.nodeID == 2 && given.rack == "b")
         #expect("\(given.kafkaListenAddress)" == "0.0.0.0:9092")
@@ -233,7 +233,7 @@ private let threeNodes = """
     @Test func `what is checked can be read again, and says where it is from`() throws {
         let arguments = ["start", "--config", "c.toml", "--config-check", "--raft-transport=grpc"]
         guard case .print(let text) = try parse(arguments, files: ["c.toml": threeNodes]) else {
-            throw ConfigurationError("no answer")
+            throw ConfigurationError("unexpected result")
         }
         for line in [
             "node.id = 2  # c.toml:1", "cluster.name = \"trial\"  # c.toml:3",
@@ -352,7 +352,7 @@ private let threeNodes = """
         )
     }
 
-    @Test func `what is wrong in an entry is told with its line`() {
+    @Test func `an error in an entry is reported with its line`() {
         let file = """
             node.id = 1
             [[nodes]]

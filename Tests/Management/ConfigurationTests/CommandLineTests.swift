@@ -149,7 +149,7 @@ private func errors(
         #expect(errors("standalone", "--config") == ["--config needs a value: --config FILE"])
     }
 
-    @Test func `help and version are answers`() throws {
+    @Test func `help and version are results of parsing`() throws {
         let asked = [
             (["--help"], "COMMAND"), (["-h"], "COMMAND"), (["--nonsense", "--help"], "COMMAND"),
             (["standalone", "--help"], "standalone"), (["cluster", "--help"], "cluster"),
@@ -162,11 +162,11 @@ private func errors(
                     environment: [:],
                     version: "1.2.3"
                 )
-            else { throw ConfigurationError("no answer") }
+            else { throw ConfigurationError("unexpected result") }
             #expect(text.hasPrefix("Usage: chronik-server \(command) [options]\n"))
         }
         guard case .print(let text) = try invoke("--version") else {
-            throw ConfigurationError("no answer")
+            throw ConfigurationError("unexpected result")
         }
         #expect(text == "chronik-server 1.2.3\n")
     }
@@ -174,7 +174,7 @@ private func errors(
     @Test func `help names every setting with its default, in lines that fit`() throws {
         guard case .print(let text) = try invoke("cluster", "--help"),
             case .print(let short) = try invoke("standalone", "--help")
-        else { throw ConfigurationError("no answer") }
+        else { throw ConfigurationError("unexpected result") }
         for setting in ServerSettings.all {
             #expect(text.contains("  \(setting.option)"))
             #expect(
@@ -198,7 +198,7 @@ private func errors(
                 environment: [:],
                 version: "1.2.3"
             )
-        else { throw ConfigurationError("no answer") }
+        else { throw ConfigurationError("unexpected result") }
         #expect(text.contains("wal.total.bytes = \"3GiB\"  # --wal-total-bytes\n"))
         #expect(text.contains("wal.profile = \"medium\"  # default\n"))
         let again = try configuration("--config", "chronik.toml", file: text)
@@ -305,7 +305,7 @@ private func errors(
         )
     }
 
-    @Test func `all problems are told at once`() {
+    @Test func `all errors are reported at once`() {
         let found = errors(
             "standalone",
             "--nodeid",
@@ -376,7 +376,7 @@ private func errors(
         #expect(try configuration("--log-roll-hours=1").segmentMilliseconds == 3_600_000)
     }
 
-    @Test func `what was given is told in Kafka's units`() throws {
+    @Test func `given values are reported in Kafka's units`() throws {
         let given = try configuration(
             "--log-retention-hours=1d",
             "--log-segment-bytes=1MiB",
@@ -390,7 +390,7 @@ private func errors(
         )
     }
 
-    @Test func `clients are told an address they can reach`() throws {
+    @Test func `the advertised address is one that clients can reach`() throws {
         let bound = "127.0.0.1:4711"
         let address = try configuration("--listen-addr", "127.0.0.1:0")
         let port = UInt16(bound.split(separator: ":")[1]) ?? 0

@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func `a check names every problem at once, and no consequence of one`() {
+    @Test func `a check names every error at once, and no consequence of one`() {
         let text = """
             num.partitions=many
             listeners=A://:port

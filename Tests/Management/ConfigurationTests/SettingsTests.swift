@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func `the defaults are those promised`() {
+    @Test func `the defaults are the documented ones`() {
         let configuration = ServerConfiguration()
         #expect("\(configuration.listenAddress)" == "127.0.0.1:9092")
         #expect(configuration.dataDirectory == "./data")

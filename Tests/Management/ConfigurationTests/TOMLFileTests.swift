@@ -124,7 +124,7 @@ import Testing
         ("ssl.key.password=hunter2", "the value"), ("KAFKA_SSL_PASSWORD=hunter2", "the value"),
         ("ssl.keystore.key=hunter2", "the value"),
     ])
-    func `a value without quotes is told to get them`(_ text: String, _ example: String) {
+    func `the error for a value without quotes asks for them`(_ text: String, _ example: String) {
         let error = #expect(throws: ConfigurationError.self) { _ = try entries(text) }
         #expect(error?.message.contains("; write \(example) in quotes") == true)
     }

@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test func `the status has the time left, and hides what its reader may not describe`() {
-        var reports = ClusterMirrors.Reports(issues: ["topic b is in trouble"])
+        var reports = ClusterMirrors.Reports(issues: ["topic b has a failure"])
         for id in mirrors.partitions {
             reports.partitions[id] = MirrorReport(id: id, lag: 100, offsetsPerSecond: 10)
         }

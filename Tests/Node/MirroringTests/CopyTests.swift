@@ -210,7 +210,7 @@ struct CopyTests {
         (ScriptedSource.Condition.closing, "closed the connection"), (.unresponsive, "in time"),
         (.refusingLogin, "no such user"),
     ])
-    func `a source in trouble only delays the link, which says why`(
+    func `a failing source only delays the link, which says why`(
         condition: ScriptedSource.Condition,
         reason: String
     ) throws {

@@ -96,7 +96,9 @@ struct LineageTests {
         #expect(cluster.source.sentBytes - sent < 2 * copied[0].bytes.count)
     }
 
-    @Test func `the lag is unknown while the source is silent or the mirror is stopped`() throws {
+    @Test func `the lag is unknown while the source is unresponsive or the mirror is stopped`()
+        throws
+    {
         let cluster = try mirrored()
         try cluster.eventually { cluster.status()?.lag == 0 }
         cluster.source.condition = .unresponsive

@@ -21,7 +21,8 @@ import Testing
         )
     }
 
-    @Test func `a group that finds no room is reported with the remedy, while it asks`() throws {
+    @Test func `a group that finds no capacity is reported with the remedy, while it asks`() throws
+    {
         let evicted = try #require(refusal(of: "new", among: 1_000))
         let failure = try #require(evicted.failure(at: .seconds(2)))
         #expect(failure.hasPrefix("share group \"new\" cannot start in jobs-3"))

@@ -50,7 +50,7 @@ import Testing
         #expect(next == 130)
     }
 
-    @Test func `a batch cut by the answer's size is left for the next fetch`() throws {
+    @Test func `a batch cut by the response's size is left for the next fetch`() throws {
         let bytes = try log()
         for cut in [1, 100, 300] {
             let (batches, next) = try read(bytes.prefix(bytes.count - cut), from: 100)

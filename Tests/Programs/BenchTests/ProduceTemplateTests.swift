@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: shapes)
-    func `says what it was told, with a right checksum, every time`(
+    func `encodes the given values, with a right checksum, every time`(
         _ version: Int16,
         _ records: Int,
         _ recordBytes: Int

@@ -19,7 +19,7 @@ import Testing
         return try await run.measure(idle: idle, active: active)
     }
 
-    @Test func `idle groups are silent, and only nodes send beats`() async throws {
+    @Test func `idle groups are quiesced, and only nodes send heartbeats`() async throws {
         let figures = try await measure(idle: true, active: false)
         #expect(figures.active == nil)
         let idle = try #require(figures.idle)

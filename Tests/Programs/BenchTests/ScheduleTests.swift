@@ -26,7 +26,7 @@ import Testing
         #expect(schedule.departure(of: 3_000_000, from: 0) == 1_000_000_000_000_000)
     }
 
-    @Test func `a slow answer shows in those that waited for it`() {
+    @Test func `a slow response shows in the requests that waited for it`() {
         // One request each 10 ms, one at a time; the first takes 100 ms, the others nothing.
         let schedule = SendSchedule(rate: 100, recordsPerRequest: 1, producers: 1)
         var histogram = QuantileHistogram()

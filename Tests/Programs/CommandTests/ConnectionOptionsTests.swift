@@ -29,7 +29,7 @@ struct ConnectionOptionsTests {
         )
     }
 
-    @Test func `an option beats a chosen profile, which beats a variable`() throws {
+    @Test func `an option overrides a chosen profile, which overrides a variable`() throws {
         let variable = ["CHRONIK_BROKERS": "v:1"]
         let found = try [
             options(file: ""), options(), options(environment: variable),

@@ -282,7 +282,7 @@ import Testing
     }
 
     @Test(.timeLimit(.minutes(10)))
-    func `a server that stops ends its calls, and late answers harm nobody`() async throws {
+    func `a server that stops ends its calls, and late responses do no harm`() async throws {
         let node = try await Self.node(1, [Self.orders], ticks: 100_000)
         let client = RaftServiceClient(at: try address(node))
         var request = RequestVoteRequest()

@@ -100,7 +100,7 @@ final class RaftServiceClient: Sendable {
         do throws(ProtobufError) {
             return try HandlerResponse(protobuf: bytes)
         } catch {
-            throw .malformed("the answer of the node called: \(error)")
+            throw .malformed("the response of the node called: \(error)")
         }
     }
 }

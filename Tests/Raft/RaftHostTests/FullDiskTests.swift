@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func `a snapshot that finds no room is taken over once there is some`() throws {
+    @Test func `a snapshot that finds no free space is taken over once there is some`() throws {
         try takeOver(after: .noSpace)
     }
 

@@ -125,7 +125,7 @@ import Testing
         try await again.close()
     }
 
-    @Test func `a group that is opened while room is made holds nothing back afterwards`()
+    @Test func `a group that is opened while space is freed holds nothing back afterwards`()
         async throws
     {
         let folder = Folder()

@@ -193,7 +193,9 @@ import Testing
         try await host.close()
     }
 
-    @Test func `the log is compacted at half of its limit, counting earlier lives`() async throws {
+    @Test func `the log is compacted at half of its limit, counting earlier incarnations`()
+        async throws
+    {
         let value = String(repeating: "v", count: 10 << 10)
         for incarnation in 1...2 {
             let host = try await openHost()

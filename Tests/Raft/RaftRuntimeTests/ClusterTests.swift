@@ -22,7 +22,7 @@ import Testing
         #expect(cluster.ledger.disagreements.isEmpty)
     }
 
-    @Test func `followers keep up at every moment, until one is no longer heard`() throws {
+    @Test func `followers keep up at every moment, until one becomes unresponsive`() throws {
         var config = RaftConfig()
         config.quiesceTicks = 0
         let cluster = try Cluster(config: config)
@@ -42,7 +42,7 @@ import Testing
     @Test(arguments: [
         (0, Scheduling.continuing), (0, .interleaving), (2, .continuing), (10, .interleaving),
     ])
-    func `a commit is told at once, or with the next entries and soon when none follow`(
+    func `a commit is sent at once, or with the next entries and soon when none follow`(
         delay: Int,
         scheduling: Scheduling
     ) throws {
@@ -217,7 +217,7 @@ import Testing
         if case .success = responses.last { Issue.record("a stale read") }
     }
 
-    @Test func `a leader that was cut off answers no reads`() throws {
+    @Test func `a leader that was cut off serves no reads`() throws {
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
@@ -380,7 +380,7 @@ import Testing
         #expect(behind.values() == ["a": "1"])
     }
 
-    @Test func `what is proposed while members change gets its own answers`() throws {
+    @Test func `proposals made while members change get their own results`() throws {
         let cluster = try Cluster()
         try cluster.createGroup()
         let (leader, gone) = (try cluster.leader(), cluster.followers()[0])

@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `the answer is the value before`() {
+    @Test func `the result is the previous value`() {
         #expect(apply(1, .set(key: "a", value: "1")) == "")
         #expect(apply(2, .set(key: "a", value: "2")) == "1")
         #expect(apply(3, .delete(key: "a")) == "2")
@@ -87,7 +87,7 @@ import Testing
 }
 
 @Suite struct RaftErrorTests {
-    @Test func `why a proposal was refused is told in the words of the replica`() {
+    @Test func `a refused proposal is reported with the replica's reason`() {
         let id = ReplicaID(3)
         #expect(RaftError(RaftProposalError.notLeader(leader: id)) == .notLeader(leader: id))
         #expect(RaftError(RaftProposalError.notLeader(leader: nil)) == .notLeader(leader: nil))

@@ -16,7 +16,7 @@ import Testing
         return liveness
     }
 
-    @Test func `a late beat of an earlier life says nothing`() {
+    @Test func `a late heartbeat of an earlier incarnation is ignored`() {
         var liveness = Self.following()
         _ = liveness.tick()
         _ = liveness.received(Self.heartbeat(9, of: 10), from: Self.peer)
@@ -27,7 +27,7 @@ import Testing
         #expect(liveness.liveIncarnations == [Self.peer: 20])
     }
 
-    @Test func `a node is heard again after a later process under its id has gone`() {
+    @Test func `a node is live again after a later process under its id has gone`() {
         var liveness = Self.following()
         _ = liveness.tick()
         _ = liveness.received(Self.heartbeat(1, of: 10), from: Self.peer)

@@ -32,7 +32,8 @@ import WriteAheadLog
         #expect("\(error)" == "raft setting quiesceTicks: -1 is not within 0 and 9")
     }
 
-    @Test func `groups of several loops share the node's beats, and frames find their loop`() throws
+    @Test func `groups of several loops share the node's heartbeats, and frames find their loop`()
+        throws
     {
         let cluster = try Cluster(loops: 3)
         for group: UInt64 in 1...6 { try cluster.createGroup(group) }
@@ -94,7 +95,9 @@ import WriteAheadLog
     }
 
     @Test(arguments: [true, false])
-    func `a founder that starts late still hears who asked for its vote`(asksFirst: Bool) throws {
+    func `an initial voter that starts late still receives the request for its vote`(
+        asksFirst: Bool
+    ) throws {
         let cluster = try Cluster()
         let membership = Membership(voters: cluster.nodes.map(\.id))
         let first = cluster.nodes[0]

@@ -96,7 +96,7 @@ import WriteAheadLog
         #expect(replicas.metrics.batches.current == batches)
     }
 
-    @Test func `the owner is told once a turn of what was applied`() throws {
+    @Test func `the owner is notified once per turn of what was applied`() throws {
         let replica = try replicas.start(5)
         var applied: [LogIndex] = []
         replica.script.onApplied = { applied.append(replica.info.applied) }
@@ -109,7 +109,7 @@ import WriteAheadLog
 
     @Test func `what was acknowledged is applied again after a restart`() throws {
         let replica = try replicas.start(5)
-        for number in 0..<50 { try replica.propose(set("\(number)", "of the first life")) }
+        for number in 0..<50 { try replica.propose(set("\(number)", "of the first boot")) }
         machine.settle()
         try replicas.restart()
         let state = MemoryStateMachine()
@@ -203,7 +203,7 @@ import WriteAheadLog
     }
 
     @Test(.timeLimit(.minutes(10)))
-    func `whoever waits is answered by the state machine`() async throws {
+    func `a waiting proposer gets the state machine's result`() async throws {
         let platform = RealPlatform(loopCount: 1)
         let loop = platform.loops[0]
         let directory = replicas.directory + "-real"

@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test(arguments: 1...5)
-    func `whoever asks is answered, on the loop it asked from`(_ seed: UInt64) throws {
+    func `a caller gets its response on the loop it called from`(_ seed: UInt64) throws {
         let (cluster, one, two) = try Self.pair(seed: seed, loops: 3)
         Self.serve(one)
         Self.serve(two)
@@ -105,7 +105,7 @@ import Testing
         #expect(known.result == .success(ByteSlice([7, 1] + Array("question".utf8))))
     }
 
-    @Test func `a lost question and a lost answer time out`() throws {
+    @Test func `a lost request and a lost response time out`() throws {
         let (cluster, one, two) = try Self.pair()
         let seen = Seen()
         Self.serve(two, seen)
@@ -130,7 +130,7 @@ import Testing
     }
 
     @Test(arguments: 1...5)
-    func `late and repeated answers find nobody`(_ seed: UInt64) throws {
+    func `late and repeated responses are dropped`(_ seed: UInt64) throws {
         let (cluster, one, two) = try Self.pair(seed: seed)
         let seen = Seen()
         Self.serve(two, seen)
@@ -170,7 +170,7 @@ import Testing
         #expect(cluster.run(1_000) { there.result == .failure(.timedOut) })
     }
 
-    @Test func `a peer that restarts ends what its last life was asked`() throws {
+    @Test func `a peer that restarts ends the calls to its previous incarnation`() throws {
         let (cluster, one, two) = try Self.pair()
         two.calls?.serve { _, _ in
             await withUnsafeContinuation { (_: UnsafeContinuation<ByteSlice?, Never>) in }
@@ -281,7 +281,7 @@ import Testing
         #expect(ofOther.result == .failure(.refused))
     }
 
-    @Test func `what another peer or an earlier life is answered is nobody's answer`() throws {
+    @Test func `a response for another peer or an earlier incarnation is dropped`() throws {
         let (cluster, one, two) = try Self.pair()
         let seen = Seen()
         Self.serve(two, seen)
@@ -297,7 +297,7 @@ import Testing
         #expect(old &- new > 1 << 32 && new &- old > 1 << 32, "\(old), \(new)")
         let dispatcher = try #require(one.dispatcher)
         let response = { PeerResponse(id: $0, isRefused: false, payload: ByteSlice($1 as String)) }
-        dispatcher.received(.response(response(old, "of an earlier life")), from: two.id)
+        dispatcher.received(.response(response(old, "of an earlier boot")), from: two.id)
         dispatcher.received(.response(response(new, "of another peer")), from: ReplicaID(3))
         cluster.run(500)
         #expect(second.result == nil)

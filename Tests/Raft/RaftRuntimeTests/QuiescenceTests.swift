@@ -45,7 +45,7 @@ import Testing
         #expect(done)
     }
 
-    @Test func `idle groups send nothing; nodes send one beat a peer and tick`() throws {
+    @Test func `idle groups send nothing; nodes send one heartbeat per peer and tick`() throws {
         let (cluster, _) = try quiescedCluster()
         cluster.wire.resetCounts()
         cluster.run(10_000)
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    @Test func `a dead leader's silent groups have new ones within a second`() throws {
+    @Test func `a dead leader's quiesced groups have new ones within a second`() throws {
         for seed: UInt64 in 1...5 {
             let (cluster, leader) = try quiescedCluster(seed: seed)
             leader.cutPower()
@@ -117,7 +117,7 @@ import Testing
         }
     }
 
-    @Test func `a follower that fails while its node lives is counted on no more`() throws {
+    @Test func `a follower that fails while its node runs is counted on no more`() throws {
         let (cluster, leader) = try quiescedCluster()
         let failed = cluster.nodes[1]
         try failed.on(1) { $0?.fail(.storageFailed) }
@@ -128,7 +128,7 @@ import Testing
         try cluster.write(1, "b", "2")
     }
 
-    @Test func `a replica that is stopped while its node lives hands over`() throws {
+    @Test func `a replica that is stopped while its node runs hands over`() throws {
         let (cluster, leader) = try quiescedCluster()
         for group in Self.groups { try leader.on(group) { $0?.stop() } }
         expectLeaders(cluster, within: 500) { $0 !== leader }
@@ -176,7 +176,7 @@ import Testing
         try expectSilence(cluster)
     }
 
-    @Test func `a silent leader left without a majority stops leading`() throws {
+    @Test func `a quiesced leader left without a majority stops leading`() throws {
         let (cluster, leader) = try quiescedCluster()
         cluster.nodes[1].cutPower()
         cluster.nodes[2].cutPower()
@@ -186,7 +186,7 @@ import Testing
         #expect(ended)
     }
 
-    @Test func `a silent leader that is heard and hears nobody stops leading`() throws {
+    @Test func `a quiesced leader that can send but not receive stops leading`() throws {
         let (cluster, leader) = try quiescedCluster()
         for node in cluster.nodes where node !== leader { cluster.wire.cut(leader.id, node.id) }
         // They hear nothing of it, and it hears them well.
@@ -195,7 +195,9 @@ import Testing
         #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
     }
 
-    @Test func `a silent leader nobody answers, whom they hear, is not followed for ever`() throws {
+    @Test func `a quiesced leader that can send but gets no response is not followed for ever`()
+        throws
+    {
         let (cluster, leader) = try quiescedCluster()
         for node in cluster.nodes where node !== leader { cluster.wire.cut(node.id, leader.id) }
         let ended = cluster.run(2_000) {
@@ -239,7 +241,7 @@ import Testing
         try expectSilence(cluster)
     }
 
-    @Test func `a last heartbeat of a node that is not heard silences nobody`() throws {
+    @Test func `a last heartbeat of a node that is not live quiesces nobody`() throws {
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()

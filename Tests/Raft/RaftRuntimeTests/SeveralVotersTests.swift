@@ -243,7 +243,7 @@ import Testing
         #expect(storage.takePending(into: &records) == 1)
     }
 
-    @Test func `a founder is as it was whether it voted or not`() throws {
+    @Test func `an initial voter is as it was whether it voted or not`() throws {
         let storage = WALRaftStorage.bootstrapped(group: 1, membership: Self.membership)
         for votes in [false, true] {
             if votes {

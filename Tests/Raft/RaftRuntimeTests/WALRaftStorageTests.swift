@@ -370,7 +370,7 @@ import Testing
         #expect(storage.moveEntries(outOfFilesBelow: 5, within: &freeSpace))
     }
 
-    @Test func `more than there is room for is not moved`() {
+    @Test func `more than fits in the free space is not moved`() {
         append(1...3, term: 1)
         #expect(!move(storage, freeSpace: 3 * "1/1".utf8.count - 1))
         #expect(storage.oldestFile == 0)

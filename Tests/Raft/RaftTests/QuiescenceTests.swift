@@ -50,7 +50,7 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `a group with work left stays awake`() throws {
+    @Test func `a group with work left stays active`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         cluster.isolate(3)

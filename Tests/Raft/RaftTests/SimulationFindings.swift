@@ -107,7 +107,7 @@ import Testing
         #expect(throws: RaftConfigurationError.self) { _ = try start(applied: 4) }
     }
 
-    @Test func `reads are answered once their leader is the only voter left`() throws {
+    @Test func `reads are served once their leader is the only voter left`() throws {
         let cluster = try plain(2)
         cluster.elect(1)
         // 2 agrees to its own removal, and is not heard from any more.
@@ -125,7 +125,7 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `a single voter answers reads while its configuration is joint`() throws {
+    @Test func `a single voter serves reads while its configuration is joint`() throws {
         let cluster = try plain(1)
         cluster.elect(1)
         let change = ConfigurationChange(
@@ -260,7 +260,7 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `a promise to a leader's lease outlives a restart`() throws {
+    @Test func `a follower honours a leader's lease across a restart`() throws {
         let cluster = try SimulatedCluster(voters: 3) { $0.readMode = .lease }
         cluster.run(ticks: 12)
         cluster.elect(1)
@@ -274,7 +274,7 @@ import Testing
             cluster.tick(2)
             cluster.stabilize([2, 3])
         }
-        #expect(cluster.node(3).role != .leader, "1 still answers reads alone")
+        #expect(cluster.node(3).role != .leader, "1 still serves reads alone")
         for _ in 0..<3 { cluster.tick(2) }
         cluster.elect(3)
         #expect(cluster.node(3).role == .leader)

@@ -148,7 +148,7 @@ import Testing
         #expect(start > whole && start < whole + received.count)
     }
 
-    @Test func `calls and answers are what the table says, their payloads never copied`() throws {
+    @Test func `calls and responses are what the table says, their payloads never copied`() throws {
         let payload = ByteSlice([UInt8](repeating: 9, count: 100_000))
         let call = PeerFrame.call(PeerCall(id: 300, operation: 0xfe, payload: payload))
         let response = PeerFrame.response(PeerResponse(id: .max, isRefused: true, payload: payload))

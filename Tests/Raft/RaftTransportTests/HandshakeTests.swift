@@ -131,7 +131,7 @@ extension Simulations {
             #expect(two.recorder.seen.frames(from: first.id) == [Numbered.frame(2)])
         }
 
-        @Test func `a refused second process is told of the first, and the first of none`() throws {
+        @Test func `a refused second process learns of the first, and the first of none`() throws {
             let wire = Wire(seed: 7)
             let two = wire.boot(2)
             wire.boot(1, incarnation: 20) { $0.identity.directory = "known" }
@@ -161,7 +161,7 @@ extension Simulations {
             #expect(wire.simulation.clock.now - before < .milliseconds(1_500))
         }
 
-        @Test func `a process that fell silent gives way to the next, whatever its clock says`() {
+        @Test func `an unresponsive process gives way to the next, whatever its clock says`() {
             let wire = Wire(seed: 8)
             let two = wire.boot(2)
             wire.boot(1, incarnation: 20)
@@ -227,7 +227,7 @@ extension Simulations {
             #expect(node.count("raft_transport_unknown_protocol_total") == 4)
         }
 
-        @Test func `a peer gets in while silent connections hold every handshake slot`() throws {
+        @Test func `a peer gets in while idle connections hold every handshake slot`() throws {
             let wire = Wire(seed: 11)
             let node = wire.boot(2) { $0.maxUnfinishedHandshakes = 8 }
             wire.run(milliseconds: 100)

@@ -9,7 +9,7 @@ import Testing
 
 /// Nodes that ask each other over real sockets.
 @Suite(.timeLimit(.minutes(10))) struct `Calls over loopback` {
-    @Test func `answers come back, small and large, until the peer is gone`() async throws {
+    @Test func `responses come back, small and large, until the peer is gone`() async throws {
         let one = try await Asking(1)
         let two = try await Asking(2)
         let addresses = [one.id: one.address, two.id: two.address]
@@ -32,7 +32,7 @@ import Testing
         await one.transport.stop()
     }
 
-    @Test func `a peer that hears a call and never answers is waited for no longer than asked`()
+    @Test func `a peer that receives a call and never responds is awaited no longer than asked`()
         async throws
     {
         let one = try await Asking(1)

@@ -251,7 +251,7 @@ extension Simulations {
             #expect(two.recorder.seen.unreachable.isEmpty)
         }
 
-        @Test func `a snapshot under way does not delay a beat`() {
+        @Test func `a snapshot under way does not delay a heartbeat`() {
             let wire = Wire(seed: 8)
             let (one, two) = wire.bootPair()
             let content = ByteSlice([UInt8](repeating: 3, count: 1 << 20))
@@ -275,7 +275,7 @@ extension Simulations {
             #expect(wire.run(60) { Self.numbers(two, from: 1, on: .snapshots).count == 50 })
         }
 
-        @Test func `a large answer under way delays neither a message nor a beat`() {
+        @Test func `a large response under way delays neither a message nor a heartbeat`() {
             let wire = Wire(seed: 10)
             let (one, two) = wire.bootPair()
             let payload = ByteSlice([UInt8](repeating: 3, count: 8 << 20))

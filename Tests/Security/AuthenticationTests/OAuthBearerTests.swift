@@ -38,7 +38,7 @@ import Testing
     }
 
     // RFC 7628, section 3.2.2.
-    @Test func `an invalid token is answered with a status, and its reason stays here`() async {
+    @Test func `an invalid token gets a status in response, and its reason stays here`() async {
         let status = #"{"status":"invalid_token"}"#
         let failure = SaslFailure(
             reason: "wrong signature",

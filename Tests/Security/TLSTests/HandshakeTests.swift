@@ -55,7 +55,7 @@ import Testing
             let caller = try pair.caller.get()
             do {
                 _ = try await caller.hear(1)
-                Issue.record("the caller is not told")
+                Issue.record("the caller is not notified")
             } catch NetworkError.refused(_, let said) {
                 #expect(said == "TLS: tlsv1 alert unknown ca")
             }

@@ -32,7 +32,7 @@ import Testing
         for node in nodes { await node.transport.stop() }
     }
 
-    @Test func `a node that claims another's id is not heard`() async throws {
+    @Test func `a node that claims another's id is not accepted`() async throws {
         let hosts: [UInt64: String] = [1: "one.example", 2: "127.0.0.1", 3: "127.0.0.1"]
         let two = try await SecureNode(2, try authority.issue("two"), hosts: hosts)
         // Signed by the authority, but not of the host where node 1 is.

@@ -28,7 +28,7 @@ import Testing
         #expect(try await shown(by: stage, to: caller) == ["new.example", "127.0.0.1"])
     }
 
-    @Test func `broken ones leave the old in force until they are mended`() async throws {
+    @Test func `broken ones leave the old in force until they are repaired`() async throws {
         let files = try authority.issue("node")
         let newer = try authority.issue("newer", for: "DNS:new.example,IP:127.0.0.1")
         let caller = try Machine.stage(try authority.issue("caller"))

@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    @Test func `a reader that has to answer and a writer do not get in each other's way`()
+    @Test func `a reader that has to respond and a writer do not get in each other's way`()
         async throws
     {
         let gate = Gate.Latch()

@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test
-    func `a course has trouble several times in ten minutes, and time for it passes only then`() {
+    func `a course has faults several times in ten minutes, and time for them passes only then`() {
         for seed in 1...50 {
             var generator = SeededGenerator(seed: UInt64(seed))
             let course = Course(seconds: 600, from: .seconds(7), &generator)

@@ -51,7 +51,7 @@ import Testing
         #expect(!group.isRight)
     }
 
-    @Test func `a commit without an answer may show or not`() {
+    @Test func `a commit without a response may show or not`() {
         for offset: Int64 in [5, 8] {
             var group = Group()
             group.commit(.ok, 5)

@@ -180,7 +180,7 @@ import Testing
         #expect(story.rules() == [.watermarkGoingBack])
     }
 
-    @Test func `another life of a node may be behind`() {
+    @Test func `another incarnation of a node may be behind`() {
         var story = Story()
         for (incarnation, high) in [(1, 7), (2, 3)] {
             story.add(
@@ -225,7 +225,7 @@ import Testing
         #expect(story.rules() == [.acknowledgedBeforeDurable])
     }
 
-    @Test func `an answer to nobody's question is found`() {
+    @Test func `a response without a request is found`() {
         var story = Story()
         story.acknowledge("p1", 77, at: 3)
         #expect(story.rules() == [.malformedHistory])

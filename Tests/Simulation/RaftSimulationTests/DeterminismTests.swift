@@ -23,7 +23,7 @@ import Testing
         #expect(together.map(String.init) == here.reversed())
     }
 
-    @Test func `a run is told in the same words in every process`() async throws {
+    @Test func `a run is narrated in the same words in every process`() async throws {
         let arguments = ["groups", "--seed", "9", "--events", "300", "--tell"]
         let words = try await ChronikSim.said(by: arguments)
         #expect(words.count > 100)

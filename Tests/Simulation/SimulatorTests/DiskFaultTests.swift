@@ -41,7 +41,9 @@ extension Simulations {
         }
 
         @Test(arguments: 1...10)
-        func `a full disk refuses records and takes them again once it has room`(_ seed: UInt64) {
+        func `a full disk refuses records and takes them again once it has free space`(
+            _ seed: UInt64
+        ) {
             let world = Self.serving(seed)
             #expect(Self.fill(world), "seed \(seed)")
             #expect(world.audit())

@@ -16,7 +16,7 @@ import Testing
         return fixture
     }
 
-    @Test func `any bit changed in a checkpoint is told`() throws {
+    @Test func `any bit changed in a checkpoint is detected`() throws {
         let fixture = try flushed(10)
         let whole = try LogFixture.realFiles.readAll(fixture.path("checkpoint"), limit: 1 << 20)
         for place in 0..<whole.count {
@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    @Test func `a checkpoint cut short is told`() throws {
+    @Test func `a checkpoint cut short is detected`() throws {
         let fixture = try flushed(10)
         let whole = try LogFixture.realFiles.readAll(fixture.path("checkpoint"), limit: 1 << 20)
         for count in 0..<whole.count {
@@ -107,7 +107,7 @@ import Testing
 
     private struct UnexpectedRead: Error {}
 
-    @Test func `a batch without sense in a segment is told, in reading and in looking up`() throws {
+    @Test func `a malformed batch in a segment is detected, in reading and in looking up`() throws {
         for (place, byte) in [(8, 0x7f), (8, 0xff), (16, 1), (11, 0)] as [(Int, UInt8)] {
             let fixture = try flushed()
             let size = fixture.batches[0].bytes.count
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `any bit changed in a record is told by replay`() throws {
+    @Test func `any bit changed in a record is detected by replay`() throws {
         let fixture = try flushed(5)
         let size = fixture.batches[0].bytes.count
         for place in stride(from: size + 17, to: size * 2, by: 3) {
@@ -157,7 +157,7 @@ import Testing
     }
 
     @Test(arguments: ["index", "timeindex"])
-    func `an index that is flipped, cut or missing is noticed, and changes no answer`(
+    func `an index that is flipped, cut or missing is noticed, and changes no result`(
         ending: String
     ) throws {
         let fixture = try flushed(10)

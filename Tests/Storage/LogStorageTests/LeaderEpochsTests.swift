@@ -28,7 +28,7 @@ import Testing
         #expect(end(known, 7) == [7, 100])
     }
 
-    @Test func `of an epoch without records the one before it is the answer`() {
+    @Test func `for an epoch without records the result is the epoch before it`() {
         let known = epochs([(2, 0), (3, 10), (7, 40)])
         for epoch in [4, 5, 6] as [Int32] { #expect(end(known, epoch) == [3, 40]) }
     }
@@ -72,7 +72,7 @@ import Testing
 
     // MARK: Divergence (KIP-595)
 
-    @Test func `a client whose log agrees is told nothing`() throws {
+    @Test func `a client whose log agrees gets no diverging epoch`() throws {
         let fixture = try LogFixture()
         for term in [1, 1, 3, 3] as [Int32] { fixture.append(LogFixture.batch(), term: term) }
         for (offset, epoch) in [(1, 1), (2, 1), (3, 3), (4, 3)] as [(Int64, Int32)] {
@@ -85,7 +85,7 @@ import Testing
         }
     }
 
-    @Test func `a client whose log went another way is told where it parts`() throws {
+    @Test func `a client whose log went another way learns where it diverges`() throws {
         let fixture = try LogFixture()
         for term in [1, 1, 3, 3] as [Int32] { fixture.append(LogFixture.batch(), term: term) }
         let longer = fixture.log.divergence(

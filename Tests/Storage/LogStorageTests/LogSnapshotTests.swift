@@ -267,7 +267,7 @@ import Testing
         #expect(outcomes.count == 2 && endsAt > 30, "\(outcomes)")
     }
 
-    @Test func `whichever operation fails, the log that is told of goes on`() throws {
+    @Test func `whichever operation fails, the log that is reported goes on`() throws {
         let leader = try Self.makeLeader()
         var (place, failures, isOver) = (0, 0, false)
         while !isOver {

@@ -261,7 +261,7 @@ import Testing
 
     // MARK: Forgetting
 
-    @Test func `producers not heard of are forgotten, but not while something is under way`() {
+    @Test func `inactive producers are forgotten, but not while something is under way`() {
         var table = ProducerTable()
         table.commit(batch(0, producer: 1, timestamp: 1_000))
         table.commit(batch(0, producer: 2, timestamp: 5_000))
@@ -298,7 +298,7 @@ import Testing
         #expect(fixture.log.producers.check(again, now: 0) == .duplicate(Offset(10)))
     }
 
-    @Test func `a follower remembers a producer from when it heard of it`() {
+    @Test func `a follower remembers a producer from when it received its batch`() {
         var table = ProducerTable()
         let batch = LogFixture.batch(timestamp: 1_000, producerID: 4, epoch: 0, sequence: 0)
         table.commit(batch, now: 500_000)

@@ -129,7 +129,8 @@ import Testing
         }
     }
 
-    @Test func `of a stored batch that does not decompress, its first offset is the answer`() throws
+    @Test func `for a stored batch that does not decompress, the result is its first offset`()
+        throws
     {
         let fixture = try fixture()
         fixture.append(LogFixture.batch(timestamp: 100))

@@ -179,7 +179,7 @@ final class MemoryGenerationLog: GenerationLog, @unchecked Sendable {
         #expect(!isUnresponsive)
     }
 
-    @Test func `a predecessor counts as silent a day after its last generation`() throws {
+    @Test func `a predecessor counts as inactive a day after its last generation`() throws {
         let restored = world.bucket(incarnation: 2)
         let found = try world.run { [world, original] in
             var (watch, found) = (PredecessorWatch(), [Bool]())

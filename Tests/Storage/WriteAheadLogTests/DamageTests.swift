@@ -56,7 +56,7 @@ import Testing
         #expect(outcomes.intact > 0 && outcomes.cut > 0 && outcomes.refused > 0)
     }
 
-    @Test func `behind damage, all that is intact is found, and it is told what may be lost`()
+    @Test func `behind damage, all that is intact is found, and the possible loss is reported`()
         throws
     {
         var (passed, refused, plain) = (0, 0, 0)

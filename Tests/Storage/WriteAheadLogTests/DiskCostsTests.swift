@@ -17,7 +17,7 @@ import Testing
         #expect(estimator.costs == DiskCosts(syncNanoseconds: 700_000))
     }
 
-    @Test mutating func `large commits tell the bandwidth, and leave the sync time`() {
+    @Test mutating func `large commits measure the bandwidth, and leave the sync time`() {
         estimator.record(bytes: 4096, nanoseconds: 130_000)
         for _ in 0..<2 * DiskCostEstimator.window {
             estimator.record(bytes: 1_000_000, nanoseconds: 2_130_000)

@@ -42,7 +42,7 @@ import Testing
         #expect(harness.acknowledged == 4)
     }
 
-    @Test func `a log that was told not to sync writes all and syncs no batch`() throws {
+    @Test func `a log that is configured not to sync writes all and syncs no batch`() throws {
         let harness = LogHarness.spacious()
         harness.configuration.syncs = false
         let log = try harness.open()
@@ -56,7 +56,7 @@ import Testing
         #expect(harness.found == Array(0..<20))
     }
 
-    @Test func `a batch without records is answered in its turn`() throws {
+    @Test func `a batch without records is acknowledged in its turn`() throws {
         let harness = LogHarness()
         try harness.open()
         harness.submit(2)
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test(arguments: [(64, 40), (1, 1_000)])
-    func `producers that wait for their answers share fdatasyncs`(
+    func `producers that wait for their acknowledgements share fdatasyncs`(
         _ count: Int,
         _ limit: UInt64
     ) throws {
@@ -197,7 +197,7 @@ import Testing
         try harness.checkRead(5)
     }
 
-    @Test func `a closed log answers what it has taken and refuses the rest`() throws {
+    @Test func `a closed log acknowledges what it has taken and refuses the rest`() throws {
         let harness = LogHarness()
         let log = try harness.open()
         harness.submit(3)

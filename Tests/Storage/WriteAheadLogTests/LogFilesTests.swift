@@ -92,7 +92,7 @@ import Testing
         #expect(harness.found == all.suffix(harness.found.count))
     }
 
-    @Test func `what is kept to be recycled leaves room for a file that grew`() throws {
+    @Test func `what is kept to be recycled leaves space for a file that grew`() throws {
         let harness = LogHarness()
         harness.configuration.fileBytes = 64 << 10
         harness.configuration.totalBytes = 512 << 10
@@ -180,7 +180,8 @@ import Testing
         #expect(harness.found == Array(0..<5))
     }
 
-    @Test func `the owner is asked for space at a third of it, and told when it is over it`() throws
+    @Test func `the owner is asked for space at a third of it, and notified when it is over it`()
+        throws
     {
         let harness = LogHarness()
         let log = try harness.open()
@@ -245,7 +246,7 @@ import Testing
         #expect(harness.found == all)
     }
 
-    @Test func `a log on a full disk is short of room before it is full, and sees when it is not`()
+    @Test func `a log on a full disk is short of space before it is full, and sees when it is not`()
         throws
     {
         let harness = LogHarness()

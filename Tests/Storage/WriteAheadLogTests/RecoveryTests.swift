@@ -183,7 +183,7 @@ import Testing
         #expect(harness.found == all)
     }
 
-    @Test func `batches of an earlier life of a file are never taken for its own`() throws {
+    @Test func `batches of an earlier use of a file are never taken for its own`() throws {
         let harness = try someLog(120)
         guard let log = harness.log else { return }
         log.release(before: try lastPosition(harness).file)

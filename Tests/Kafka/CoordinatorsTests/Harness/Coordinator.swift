@@ -63,7 +63,7 @@ final class Coordinator {
 
     func take(_ effects: GroupEffects) {
         for (token, reply) in effects.replies {
-            #expect(replies[token] == nil, "\(token) was answered twice")
+            #expect(replies[token] == nil, "\(token) got two responses")
             replies[token] = reply
             outstanding.remove(token)
         }
@@ -149,7 +149,7 @@ final class Coordinator {
     func isWaiting(_ token: ReplyToken) -> Bool { outstanding.contains(token) }
 
     func reply(_ token: ReplyToken, _ place: SourceLocation) throws -> GroupReply {
-        try #require(replies[token], "\(token) is not answered", sourceLocation: place)
+        try #require(replies[token], "\(token) has no response", sourceLocation: place)
     }
 
     func joined(

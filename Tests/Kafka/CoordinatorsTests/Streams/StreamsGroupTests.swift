@@ -89,7 +89,7 @@ import Testing
         #expect(try coordinator.streams(.init("x", epoch: old)).code == .unknownMemberId)
     }
 
-    @Test func `a silent member expires, also across a failover`() throws {
+    @Test func `an unresponsive member expires, also across a failover`() throws {
         let coordinator = try groupOfOne()
         coordinator.wait(40_000)
         coordinator.failOver()

@@ -52,11 +52,11 @@ import Testing
         configure(coordinator, "rack.aware.assignment.tags", "zone")
         let spread = try settled()
         #expect(isSpread(spread) && spread.map(\.standby.count) == [2, 2, 2, 2])
-        configure(coordinator, "rack.aware.assignment.tags", "zone,room")
+        configure(coordinator, "rack.aware.assignment.tags", "zone,hall")
         #expect(try settled() == spread)
     }
 
-    @Test func `a member that lacks a tag is told so, if it knows the status`() throws {
+    @Test func `a member that lacks a tag is notified, if it knows the status`() throws {
         let coordinator = Coordinator.forStreams(topics: ["t": 2, "counts": 2])
         configure(coordinator, "rack.aware.assignment.tags", "zone")
         #expect(try coordinator.streams(join("a", zone: "x")).statuses == [])

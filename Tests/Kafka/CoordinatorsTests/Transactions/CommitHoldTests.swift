@@ -7,8 +7,9 @@ import Testing
     private let harness = TransactionHarness()
 
     @Test(arguments: TransactionProtocol.both)
-    func `answers EndTxn, and sends its markers at the release`(spoken: TransactionProtocol) throws
-    {
+    func `responds to EndTxn, and sends its markers at the release`(
+        spoken: TransactionProtocol
+    ) throws {
         let producer = try harness.begin(spoken)
         let held = harness.hold(1)
         #expect(harness.replies[held]?.code == ErrorCode.none)

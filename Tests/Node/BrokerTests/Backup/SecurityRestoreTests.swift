@@ -109,7 +109,7 @@ import Testing
         )
     }
 
-    @Test func `restored ACLs are enforced by a node that was not told to`() throws {
+    @Test func `restored ACLs are enforced by a node that was not configured to`() throws {
         let (objects, image) = try saved(key: nil)
         let new = try empty(1, key: nil, objects: objects)
         new[1].changeBroker { $0.authorization = AuthorizationOptions() }

@@ -337,7 +337,7 @@ import Testing
         try cluster.createTopic("later", on: [[3, 1, 2]])
     }
 
-    @Test func `a founder that lost all it wrote to damage does not begin anew`() throws {
+    @Test func `an initial voter that lost all it wrote to damage does not begin anew`() throws {
         let cluster = try NodeCluster(seed: 18)
         try cluster.createTopic("before", on: [[1, 2, 3]])
         let third = cluster.machine(3)

@@ -48,7 +48,7 @@ import Testing
         #expect(!early.includes(late.current))
     }
 
-    @Test func `a copy that has passed the original's generation is still told apart`() {
+    @Test func `a copy that has passed the original's generation is still detected`() {
         let copy = lineage([1])
         let seen = lineage([2], from: copy).current
         let busy = lineage([3], from: copy, each: 1_000)

@@ -102,7 +102,7 @@ import Testing
         #expect(try leader.produce(.of("it goes on")).error == .none)
     }
 
-    @Test func `a silent target is refused after one attempt`() throws {
+    @Test func `an unresponsive target is refused after one attempt`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
@@ -114,7 +114,7 @@ import Testing
         #expect(try leader.produce(.of("it goes on")).error == .none)
     }
 
-    @Test func `a target that takes beats but no entries is refused as behind`() throws {
+    @Test func `a target that takes heartbeats but no entries is refused as behind`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()

@@ -81,7 +81,7 @@ import Testing
         #expect(try Self.create("never", cluster, leader, milliseconds: 200) == nil)
     }
 
-    @Test func `a producer that gets no id for want of a majority is told to ask again`() throws {
+    @Test func `a producer that gets no id for want of a majority gets a retriable error`() throws {
         let cluster = try NodeCluster(seed: 24)
         let leader = try Self.leader(of: cluster)
         Self.cut(cluster, leader)

@@ -26,7 +26,7 @@ import Testing
         }
     }
 
-    @Test func `a node that lags answers nothing old, and each who asks waits for itself`() throws {
+    @Test func `a node that lags serves nothing stale, and each request waits for itself`() throws {
         let cluster = try NodeCluster(seed: 47)
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let lagging = try #require(cluster.machines.first { $0.id != controller })

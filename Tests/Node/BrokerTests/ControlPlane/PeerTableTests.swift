@@ -90,7 +90,7 @@ import Testing
         #expect(table.list == own)
     }
 
-    @Test func `a node of another cluster of the same name is not told that it was removed`() {
+    @Test func `a node of another cluster of the same name gets no notice of removal`() {
         var table = table(list(9, [1, 2, 3]))
         let foreign = list(5, [1, 2, 3, 4], cluster: 2)
         #expect(isRefusal(call(&table, as: node(4, cluster: 2), with: foreign)))
@@ -107,7 +107,7 @@ import Testing
         #expect(registered.list == own)
     }
 
-    @Test func `in a known cluster only a founder that comes late begins as one`() {
+    @Test func `in a known cluster only an initial voter that comes late begins as one`() {
         #expect(table(MemberList()).mayFound(agreeing: [2]))
         #expect(table(list(5, [2, 4])).mayFound(agreeing: [2, 3]))
         #expect(!table(list(5, [4])).mayFound(agreeing: [2, 3]))

@@ -17,8 +17,7 @@ import Testing
 
 /// Nodes that join while the cluster cannot take them in.
 @Suite struct RegistrationTests {
-    @Test func `a node waits while who leads the metadata has no room for a single record`() throws
-    {
+    @Test func `a node waits while the metadata leader has no space for a single record`() throws {
         let cluster = try NodeCluster(seed: 5)
         let joining = cluster.machine(1)
         joining.kill()
@@ -99,7 +98,7 @@ import Testing
     }
 
     @Test(arguments: 21...24 as ClosedRange<UInt64>)
-    func `once five are told to vote, two of the first three may go`(seed: UInt64) throws {
+    func `once five are configured to vote, two of the first three may go`(seed: UInt64) throws {
         let cluster = try Self.growing(seed: seed)
         let third = cluster.machine(3)
         let admin = try #require(third.node).admin
@@ -140,7 +139,7 @@ import Testing
         try cluster.waitPlaced("t", on: [1, 2, 3])
     }
 
-    @Test func `late beats of a process that is gone do not take back its replacement`() throws {
+    @Test func `late heartbeats of a process that is gone do not undo its replacement`() throws {
         let cluster = try NodeCluster(seed: 10)
         let admin = try #require(cluster.machine(1).node).admin
         let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
@@ -251,7 +250,7 @@ import Testing
         for machine in cluster.machines { try machine.waitReady() }
     }
 
-    @Test func `a late word of an earlier life does not keep a node out`() throws {
+    @Test func `a late message of an earlier incarnation does not keep a node out`() throws {
         let cluster = try NodeCluster(seed: 14)
         let second = cluster.machine(2)
         let old = try #require(second.image.broker(2)).registration

@@ -28,7 +28,7 @@ import Testing
         return try cluster.ask(request, version: 3, of: follower).errors
     }
 
-    @Test func `a node that fails before it applies a change does not answer success`() throws {
+    @Test func `a node that fails before it applies a change does not report success`() throws {
         follower.disk.failure = { operation, path in
             operation == .sync && path.hasPrefix("/data/wal/") ? .inputOutput : nil
         }

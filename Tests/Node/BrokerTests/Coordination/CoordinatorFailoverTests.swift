@@ -173,7 +173,8 @@ import Testing
         #expect(try Self.committed(follower) == 41)
     }
 
-    @Test func `who waits for a rebalance is told that the coordinator has moved`() throws {
+    @Test func `a member that waits for a rebalance learns that the coordinator has moved`() throws
+    {
         let cluster = try PartitionCluster(partition: Self.offsets)
         let leader = try cluster.leader()
         let (member, generation) = try Self.form(on: leader)
@@ -193,7 +194,7 @@ import Testing
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
         cluster.run(10_000) { reply.value != nil }
         guard case .join(let response)? = reply.value ?? nil else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         #expect(response.errorCode == ErrorCode.notCoordinator.rawValue)
@@ -205,7 +206,7 @@ import Testing
         try join(node, member: "").memberId
     }
 
-    @Test func `members are not told that their next coordinator is loading`() throws {
+    @Test func `members get no error while their next coordinator is loading`() throws {
         let cluster = try NodeCluster(seed: 1)
         var find = FindCoordinatorRequest()
         find.key = "g"

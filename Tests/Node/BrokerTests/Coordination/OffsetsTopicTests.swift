@@ -304,7 +304,7 @@ import Testing
     }
 
     @Test(arguments: 1...3 as ClosedRange<UInt64>)
-    func `who asks for an offset right behind its commit is told the new one`(
+    func `an offset fetch right behind its commit returns the new offset`(
         seed: UInt64
     ) throws {
         let cluster = try NodeCluster(1, seed: seed)

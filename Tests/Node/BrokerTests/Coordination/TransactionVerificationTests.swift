@@ -174,7 +174,7 @@ import Testing
         #expect(world.calls.count == 2)
     }
 
-    @Test func `held batches count against the memory budget until they are answered`() throws {
+    @Test func `held batches count against the memory budget until their response`() throws {
         let world = try World()
         let budget = try #require(world.cluster.machine(2).node).admin.shards[0].environment.budget
         let before = budget.heldBytes
@@ -190,7 +190,7 @@ import Testing
         #expect(budget.heldBytes < before + bytes)
     }
 
-    @Test func `a coordinator that is down or silent makes the client retry`() throws {
+    @Test func `a coordinator that is down or unresponsive makes the client retry`() throws {
         let world = try World()
         world.isHolding = true
         #expect(try world.produce(World.request()) == [.failed(.notEnoughReplicas)])

@@ -128,7 +128,7 @@ final class NodeCluster: @unchecked Sendable {
             do { keep.take(.success(try await body(loop))) } catch { keep.take(.failure(error)) }
         }
         _ = simulation.run(for: .seconds(seconds)) { result != nil }
-        return try #require(result, "a request is not answered").get()
+        return try #require(result, "a request has no response").get()
     }
 
     private final class Keep<T>: @unchecked Sendable {

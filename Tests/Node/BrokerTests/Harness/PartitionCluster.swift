@@ -361,7 +361,7 @@ final class PartitionNode: @unchecked Sendable {
             do { box.value = .success(try await body(shard)) } catch { box.value = .failure(error) }
         }
         cluster.run(milliseconds) { box.value != nil || platform?.isOn != true }
-        return try #require(box.value, "no answer").get()
+        return try #require(box.value, "no result").get()
     }
 
     /// Hands a batch over and returns what will be its answer.
@@ -394,7 +394,7 @@ final class PartitionNode: @unchecked Sendable {
     ) throws -> AppendResult {
         let box = beginProduce(batch, until: point)
         cluster.run(60_000) { box.value != nil || !isOn }
-        return try #require(box.value, "no answer")
+        return try #require(box.value, "no result")
     }
 
     /// What a consumer is told that fetches from the node's replica.

@@ -154,7 +154,7 @@ extension TieredCluster {
         var request = OffsetFetchRequest()
         (request.groupId, request.topics) = ("readers", nil)
         var found: OffsetFetchResponse?
-        try wait("a coordinator answers") {
+        try wait("a coordinator responds") {
             found = try nodes.up.map { try nodes.ask(request, version: 5, of: $0) }
                 .first { $0.errorCode == 0 }
             return found != nil

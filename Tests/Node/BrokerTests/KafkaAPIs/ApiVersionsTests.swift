@@ -13,7 +13,7 @@ import Testing
 
 @Suite struct ApiVersionsTests {
     @Test(arguments: [6, 99, -1] as [Int16])
-    func `an unknown version is answered in version 0, and the client asks again`(
+    func `an unknown version gets a response in version 0, and the client asks again`(
         version: Int16
     ) throws {
         let cluster = try NodeCluster(1, seed: 1) { $0.cluster = nil }

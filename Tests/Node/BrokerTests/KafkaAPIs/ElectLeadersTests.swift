@@ -54,7 +54,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3] as [Int32])
-    func `whichever node is asked, the preferred replica leads when it answers`(id: Int32) throws {
+    func `whichever node is asked, the preferred replica leads when it responds`(id: Int32) throws {
         let cluster = try Self.displaced(1, seed: 1)
         let asked = cluster.machine(id)
         let request = Self.request([("t", [0, 1, 2, -1, 0]), ("none", [0])])

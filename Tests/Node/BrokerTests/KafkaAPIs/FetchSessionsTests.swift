@@ -182,7 +182,7 @@ import Testing
         #expect(response.sessionId == 0 && included(response) == ["t-0"])
     }
 
-    @Test func `an incremental fetch names what changed and is told what changed`() async throws {
+    @Test func `an incremental fetch names what changed and returns what changed`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0), ("t", 1, 0), ("u", 0, 0)]))
         #expect(full.sessionID != 0 && !full.isIncremental)
         let first = close(full, [result(5), result(5), result(5)])
@@ -224,7 +224,7 @@ import Testing
         #expect(included(response) == ["t-0"])
     }
 
-    @Test func `an error is told again and again, and its end is told`() async throws {
+    @Test func `an error is reported again and again, and its end is reported`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0)]))
         _ = close(full, [result(5)])
         for epoch: Int32 in 1...2 {
@@ -330,7 +330,9 @@ import Testing
         #expect(await rejection(request(session: first, epoch: 1)) == .fetchSessionIdNotFound)
     }
 
-    @Test func `without room a client goes on without a session, until one is old`() async throws {
+    @Test func `with a full cache a client goes on without a session, until one is old`()
+        async throws
+    {
         let first = try await open(request(epoch: 0)).sessionID
         clock.now = .seconds(60)
         let second = try await open(request(epoch: 0)).sessionID

@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a fetch that whole batches cannot fill is answered at once`(isInSegments: Bool) throws {
+    func `a fetch that whole batches cannot fill returns at once`(isInSegments: Bool) throws {
         let cluster = try NodeCluster(1, seed: 42)
         try cluster.createTopic(Self.topic, on: [[1]])
         // Ten of them are a little less than 1 MiB, eleven are more.
@@ -78,7 +78,7 @@ import Testing
 
     private static let places = 3
 
-    @Test func `a client that hangs up while its fetch waits makes room for another`() throws {
+    @Test func `a client that hangs up while its fetch waits frees its slot for another`() throws {
         let cluster = try NodeCluster(1, seed: 43) {
             $0.broker.options.maxConnections = Self.places
         }
@@ -87,7 +87,7 @@ import Testing
         #expect(try cluster.ask(ApiVersionsRequest(), version: 2).errorCode == 0)
     }
 
-    @Test func `an idle client whose fetches wait makes room for another`() throws {
+    @Test func `an idle client whose fetches wait gives up its slot to another`() throws {
         let cluster = try NodeCluster(1, seed: 44) {
             $0.broker.options.maxConnections = Self.places
             $0.broker.options.maxIdleMilliseconds = 1_000

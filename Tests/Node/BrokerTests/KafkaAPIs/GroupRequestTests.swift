@@ -149,7 +149,7 @@ import Testing
         #expect(try cluster.ask(commit, version: 9).codes == [0, 12, 0])
     }
 
-    @Test func `what is named many times is answered once`() throws {
+    @Test func `an item named many times appears once in the response`() throws {
         let cluster = try start()
         #expect(try cluster.commit("g", 5, metadata: String(repeating: "m", count: 4_096)) == [0])
         var fetch = OffsetFetchRequest("g", partitions: .init(repeating: 0, count: 10_000))

@@ -127,8 +127,7 @@ import Testing
         #expect(responses.map(\.errorCode) == [ErrorCode.notLeaderOrFollower.rawValue])
     }
 
-    @Test func `a leader that falls silent leaves the outcome open, and for the time given`() throws
-    {
+    @Test func `an unresponsive leader leaves the outcome open, and for the time given`() throws {
         let cluster = try Self.cluster()
         let network = cluster.simulation.network
         let request = Self.request([(1, .of("under way"))], timeout: 100)
@@ -142,7 +141,7 @@ import Testing
         #expect(took < .milliseconds(500))
     }
 
-    @Test func `nothing is answered with acks=0, and a failure ends the connection`() throws {
+    @Test func `acks=0 gets no response, and a failure ends the connection`() throws {
         let cluster = try Self.cluster()
         let address = cluster.machine(1).address
         let frame = { (text: String) in

@@ -173,8 +173,7 @@ import Testing
         #expect(Self.code(first) == ErrorCode.none && Self.code(long) == nil)
     }
 
-    @Test func `a node that is not heard of is not asked, nor is anybody who waits for it`() throws
-    {
+    @Test func `a node that is not live is not asked, nor is anybody who waits for it`() throws {
         let world = World(calls: 1)
         let first = world.pass("first")
         let waiting = (0..<3).map { world.pass("\($0)") }
@@ -187,7 +186,7 @@ import Testing
         #expect(world.calls.order == ["2:first"])
     }
 
-    @Test func `why there is no answer says whether a batch may be there`() throws {
+    @Test func `the reason for a missing response says whether a batch may be there`() throws {
         let world = World()
         let outcomes: [(PeerCallError, ErrorCode)] = [
             (.timedOut, .requestTimedOut), (.unreachable, .requestTimedOut),
@@ -201,7 +200,7 @@ import Testing
             #expect(Self.code(passed) == code)
         }
         let garbled = world.pass("topic")
-        try world.calls.respond(.success(ByteSlice("no answer")))
+        try world.calls.respond(.success(ByteSlice("no result")))
         world.settle()
         #expect(Self.code(garbled) == .requestTimedOut)
     }

@@ -63,7 +63,7 @@ import Testing
 
     // MARK: ACLs
 
-    @Test func `an ACL is on the answering node at once, and described by every node`() throws {
+    @Test func `an ACL is on the responding node at once, and described by every node`() throws {
         let cluster = try cluster { $0.cluster?.metadataAcknowledgement = .leader }
         for machine in cluster.machines {
             let acls = [Self.acl("u\(machine.id)"), Self.acl("u\(machine.id)", "other")]

@@ -130,7 +130,7 @@ extension NodeCluster {
     ) throws -> R.Response {
         let elsewhere: Set<ErrorCode> = [.notCoordinator, .coordinatorLoadInProgress]
         var found: R.Response?
-        try eventually("a coordinator answers") {
+        try eventually("a coordinator responds") {
             _ = try? ask(FindCoordinatorRequest(), version: 0)
             for machine in up where found == nil {
                 let response = try? ask(request, version: version, of: machine)

@@ -141,7 +141,7 @@ import Testing
         return request
     }
 
-    @Test func `other endpoint types are told apart`() throws {
+    @Test func `other endpoint types are distinguished`() throws {
         let cluster = try NodeCluster(1, seed: 304)
         var request = DescribeClusterRequest()
         request.endpointType = 2

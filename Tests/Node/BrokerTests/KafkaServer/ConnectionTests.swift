@@ -245,7 +245,7 @@ private struct Silence: RequestHandler {
         #expect(taken >= Int(count) / 16 - 1)
     }
 
-    @Test func `a request without an answer does not hold up the next`() async throws {
+    @Test func `a request without a response does not hold up the next`() async throws {
         let gate = gate
         gate.release(2)
         let id = try await withClient { client in
@@ -278,7 +278,7 @@ private struct Silence: RequestHandler {
         }
     }
 
-    @Test func `requests that came before the peer's end are answered`() async throws {
+    @Test func `requests that came before the peer's end get their responses`() async throws {
         let gate = gate
         for number: Int32 in 1...3 { gate.release(number) }
         let ids = try await withClient { client in
@@ -295,7 +295,7 @@ private struct Silence: RequestHandler {
     // MARK: Versions
 
     @Test(arguments: [2, 6, 99, -1, Int16.max, Int16.min])
-    func `a version that cannot be answered ends the connection, in its place`(
+    func `a version that cannot be served ends the connection, in its place`(
         _ version: Int16
     ) async throws {
         let gate = gate

@@ -94,7 +94,7 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
             ([0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3], .tls), ([0x16, 3, 3, 0], .tls),
         ] as [([UInt8], FrameLengthError)]
     )
-    func `what is no frame is told for what it is`(
+    func `bytes that are no frame are reported for what they are`(
         _ bytes: [UInt8],
         _ failure: FrameLengthError
     ) async {

@@ -135,7 +135,7 @@ import Testing
         try await node.stop()
     }
 
-    @Test func `who asks for a thing a thousand times is told of it once`() async throws {
+    @Test func `an item requested a thousand times is returned once`() async throws {
         let node = try await TestNode.start()
         defer { TestNode.remove(node.directory) }
         try await node.client { client in

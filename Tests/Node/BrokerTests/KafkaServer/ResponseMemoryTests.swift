@@ -169,7 +169,7 @@ import WriteAheadLog
         }
     }
 
-    @Test func `a fetch waits for memory, and is answered without records if none comes`() throws {
+    @Test func `a fetch waits for memory, and returns without records if none comes`() throws {
         budget.addResponses(budget.responses.limit)
         let empty = try cluster.ask(Self.everything, version: 11).partitions[0]
         #expect(empty.errorCode == 0 && empty.highWatermark == 6 && empty.records?.count == 0)

@@ -71,7 +71,7 @@ import Testing
         #expect(!"\(events)".contains("hunter2"))
     }
 
-    @Test func `a mechanism that the listener lacks is answered with those it has`() throws {
+    @Test func `the response to a mechanism that the listener lacks lists those it has`() throws {
         let cluster = try SaslCluster { $0.mechanisms = [.scramSHA512] }
         for name in ["PLAIN", "GSSAPI", "scram-sha-512", ""] {
             try cluster.connect { client, _ in

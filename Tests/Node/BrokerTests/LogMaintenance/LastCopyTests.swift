@@ -28,7 +28,7 @@ import Testing
         #expect(try cluster.stored(1) == cluster.values)
     }
 
-    @Test func `only a standalone node is told to run the offline repair`() {
+    @Test func `only a standalone node recommends the offline repair`() {
         for isStandalone in [false, true] {
             let remedy = PartitionRepair.remedy(
                 isStandalone: isStandalone,

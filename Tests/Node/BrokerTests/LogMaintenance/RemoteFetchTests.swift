@@ -276,7 +276,7 @@ import Testing
         #expect(try cluster.listOffset(-5).leaderEpoch == epoch)
     }
 
-    @Test func `epochs, sizes and the admin API tell remote from local records`() throws {
+    @Test func `epochs, sizes and the admin API distinguish remote from local records`() throws {
         let cluster = try tiered(1)
         let first = try #require(try cluster.on(1) { $0.leaderEpoch })
         _ = try cluster[1].stop()

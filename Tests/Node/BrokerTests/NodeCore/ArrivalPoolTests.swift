@@ -4,7 +4,7 @@ import Testing
 @testable import NodeCore
 
 @Suite struct ArrivalPoolTests {
-    @Test func `at the limit everybody waits until there is room`() async {
+    @Test func `at the limit everybody waits until memory is free`() async {
         let budget = MemoryBudget(limit: 4_000)
         budget.add(3_000)
         #expect(budget.isExhausted)
@@ -25,7 +25,7 @@ import Testing
         #expect(budget.isExhausted)
     }
 
-    @Test func `large requests do not take the room of ordinary ones`() async {
+    @Test func `large requests do not take the memory of ordinary ones`() async {
         let budget = MemoryBudget(limit: 64 << 20)
         #expect(budget.pool(for: 1 << 20) === budget.pool(for: 2 << 20))
         #expect(budget.pool(for: 1 << 20) !== budget.pool(for: 8 << 20))

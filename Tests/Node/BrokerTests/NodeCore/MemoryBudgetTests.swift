@@ -17,12 +17,12 @@ import Testing
         #expect(budget.heldBytes == 99 && !budget.isExhausted)
     }
 
-    @Test func `with room nobody waits`() async {
+    @Test func `with free memory nobody waits`() async {
         budget.add(99)
         await budget.waitForCapacity()
     }
 
-    @Test func `whoever waits goes on once there is room`() async {
+    @Test func `a waiter goes on once memory is free`() async {
         budget.add(150)
         let passed = Counter()
         let begun = Counter()

@@ -11,7 +11,7 @@ import Testing
 @testable import Operations
 
 @Suite struct `A login on the admin port` {
-    @Test func `a wrong password is audited and answered late, whether or not its user exists`()
+    @Test func `a wrong password is audited and refused late, whether or not its user exists`()
         throws
     {
         let audit = RecordedAudit()

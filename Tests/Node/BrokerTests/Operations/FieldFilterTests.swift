@@ -77,7 +77,7 @@ struct FieldFilterTests {
         #expect(try matches("(key = x or key matches ^(eu|us))", key: "aus") == false)
     }
 
-    @Test func `a pattern that would take too long gives no answer`() throws {
+    @Test func `a pattern that would take too long gives no result`() throws {
         let long = String(repeating: "a", count: 1 << 20)
         #expect(try matches("not value matches [ab]{500}c", value: long) == nil)
         #expect(try matches("value matches ^a", value: long) == true)

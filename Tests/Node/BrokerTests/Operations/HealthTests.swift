@@ -49,7 +49,7 @@ import Testing
         let conditions = node.admin.shards[0].environment.conditions
         let shown = ClusterHealth.Issue.condition(node: 3, kind: "odd", message: "m")
         conditions.set("a", to: NodeCondition(severity: .error, kind: "odd", message: "m"))
-        try waitForAll(cluster, "it is a problem") { $0.issues == [shown] }
+        try waitForAll(cluster, "it is an issue") { $0.issues == [shown] }
         #expect(
             node.metrics.prometheusText().contains(
                 #"chronik_node_conditions{kind="odd",severity="error"} 1"#

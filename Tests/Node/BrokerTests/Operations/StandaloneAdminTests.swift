@@ -18,7 +18,7 @@ import Testing
         }.value
     }
 
-    @Test func `it leads what there is, and tells the offsets`() async throws {
+    @Test func `it leads what there is, and reports the offsets`() async throws {
         let node = try await TestNode.start()
         defer { TestNode.remove(node.directory) }
         try await node.client { client in

@@ -102,7 +102,9 @@ import Testing
         #expect(try cluster.content(of: "t", last, on: machine) == [ByteSlice("new")])
     }
 
-    @Test func `who makes a topic is answered, though another deletes it meanwhile`() throws {
+    @Test func `a topic's creator gets a response, though another client deletes it meanwhile`()
+        throws
+    {
         let cluster = try NodeCluster(1, seed: 45)
         let codes = try Self.whileMaking("t", 500, in: cluster) { other in
             var named = MetadataRequest.MetadataRequestTopic()

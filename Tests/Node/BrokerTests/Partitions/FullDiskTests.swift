@@ -30,7 +30,7 @@ import Testing
         return response.responses.first?.partitionResponses.first?.errorCode
     }
 
-    @Test func `its topics can be deleted, also after a restart, and that makes room`() throws {
+    @Test func `its topics can be deleted, also after a restart, and that frees space`() throws {
         let cluster = try NodeCluster(1, seed: 51)
         let machine = cluster.machine(1)
         try cluster.createTopic("t", on: [[1]])
@@ -61,7 +61,7 @@ import Testing
         }
     }
 
-    @Test func `what was deleted makes room though the rest cannot be written`() throws {
+    @Test func `a deletion frees space though the rest cannot be written`() throws {
         let cluster = try NodeCluster(
             1,
             seed: 55,
@@ -94,7 +94,7 @@ import Testing
 
     /// Its log has room on a disk of its own.
     @Test(arguments: [41, 53, 61, 67] as [UInt64])
-    func `a follower takes in only what its memory has room for, and catches up`(
+    func `a follower takes in only what fits its memory, and catches up`(
         seed: UInt64
     ) throws {
         let cluster = try NodeCluster(seed: seed)

@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
-    func `a replica whose node falls silent drops out at once`(seed: UInt64) throws {
+    func `a replica whose node becomes unresponsive drops out at once`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed)
         try cluster.createTopic("orders", on: [[1, 2, 3]])
         let witness = cluster.machine(1)
@@ -178,7 +178,7 @@ import Testing
         #expect(reported.withLock { $0 } == [[1, 2, 3], [1, 2], [1, 2, 3]])
     }
 
-    @Test func `one that does not answer is not in sync, whatever it had`() throws {
+    @Test func `a replica that does not respond is not in sync, whatever it had`() throws {
         var watch = Self.watch()
         let unresponsive = try Self.status(last: 200, match: 200, .probe)
         _ = watch.update(unresponsive, linked: Self.peers, cameBack: { _ in nil }, at: 1)

@@ -51,7 +51,7 @@ import Testing
         var request = ProduceRequest(ByteSlice(), to: topic, 0)
         request.topicData[0].partitionData[0].records = ByteRope(builder.finish().bytes)
         var code = ErrorCode.notLeaderOrFollower
-        try cluster.eventually("the produce is answered for good") {
+        try cluster.eventually("the produce has its final response") {
             let leader = cluster.up.first { $0.partition(topic)?.leadership.leader == $0.id }
             let response = try? cluster.ask(request, version: 9, of: leader)
             let raw = response?.responses[0].partitionResponses[0].errorCode

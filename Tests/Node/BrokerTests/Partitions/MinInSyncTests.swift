@@ -54,7 +54,7 @@ import Testing
         #expect(slow.partition?.replica.info.lastIndex == leader.partition?.replica.info.lastIndex)
     }
 
-    @Test func `what is answered is on all disks, whichever two of them are lost`() throws {
+    @Test func `acknowledged records are on all disks, whichever two of them are lost`() throws {
         let (cluster, leader) = try Self.cluster()
         var batches = 1
         for number in 0..<20 {
@@ -105,7 +105,8 @@ import Testing
         #expect(try leader.produce(.of("third", producer: 5, sequence: 1)).error == .none)
     }
 
-    @Test func `a replica that falls out meanwhile is told of, and a retry is no duplicate`() throws
+    @Test func `a replica that falls out meanwhile is reported, and a retry is no duplicate`()
+        throws
     {
         let (cluster, leader) = try Self.cluster()
         let away = try #require(cluster.followers(of: leader).last)
@@ -154,7 +155,7 @@ import Testing
         }
     }
 
-    @Test func `who stops leading answers those who wait`() throws {
+    @Test func `a leader that steps down responds to waiting produces`() throws {
         let (cluster, leader) = try Self.cluster()
         Self.starve(cluster, try #require(cluster.followers(of: leader).last))
         let response = leader.beginProduce(.of("second"))

@@ -291,7 +291,9 @@ import WriteAheadLog
     }
 
     @Test(arguments: 0..<60)
-    func `the founders of a group may end in any moment of its beginning`(moment: Int64) throws {
+    func `the initial voters of a group may end in any moment of its beginning`(
+        moment: Int64
+    ) throws {
         let cluster = try PartitionCluster(seed: UInt64(1 + moment))
         // Nothing of it is in the log before the first vote.
         _ = cluster.simulation.run(for: .microseconds(100 * moment)) { false }

@@ -290,7 +290,7 @@ import Testing
     }
 
     @Test(arguments: ["checkpoint.tmp", ".index", ".log"])
-    func `a snapshot for which the disk has no room waits until it has`(file: String) throws {
+    func `a snapshot for which the disk has no space waits until it has`(file: String) throws {
         try Self.install(after: .noSpace, of: file)
     }
 
@@ -354,7 +354,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a replica that leaves while a snapshot waits for room leaves nothing`(
+    func `a replica that leaves while a snapshot waits for space leaves nothing`(
         isRetired: Bool
     ) throws {
         let (cluster, _, late) = try Self.makeLate()

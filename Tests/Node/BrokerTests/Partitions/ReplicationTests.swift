@@ -115,7 +115,8 @@ import Testing
         )
     }
 
-    @Test func `a deposed leader answers those who wait, and forgets what it had numbered`() throws
+    @Test func `a deposed leader responds to waiting produces, and forgets what it numbered`()
+        throws
     {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()

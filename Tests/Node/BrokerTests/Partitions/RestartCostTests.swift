@@ -41,7 +41,7 @@ import WriteAheadLog
     }
 
     @Test(arguments: [0, 4 << 10])
-    func `those that memory has no room for are read with their neighbours`(freeSpace: Int) throws {
+    func `those that do not fit in memory are read with their neighbours`(freeSpace: Int) throws {
         let cluster = try NodeCluster(1, seed: 62) {
             $0.wal.totalBytes = 8 << 20
             $0.broker.recoveryBytes = freeSpace

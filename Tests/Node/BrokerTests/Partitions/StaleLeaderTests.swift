@@ -68,7 +68,7 @@ import Testing
 }
 
 @Suite struct DiskFullStepDownTests {
-    @Test func `a group is tried again later each time, and at once after there was room`() {
+    @Test func `a group is tried again later each time, and at once after space was freed`() {
         var stepDown = DiskFullStepDown()
         let tried = (0..<100).filter { stepDown.isDue(7, at: $0) }
         #expect(tried == [0, 10, 30, 70])

@@ -84,7 +84,7 @@ import Testing
     }
 
     @Test
-    func `a founder with a damaged directory and no record in the WAL abstains and is refilled`()
+    func `an initial voter with a damaged directory and no WAL record abstains and is refilled`()
         throws
     {
         let cluster = try DirectWriteCluster(3)

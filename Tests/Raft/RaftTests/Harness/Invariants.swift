@@ -226,7 +226,7 @@ struct Invariants {
     }
 
     mutating func read(_ name: String, index: LogIndex, issuedAt commit: LogIndex) {
-        if index < commit { violate("I15", "\(name) answers \(index), \(commit) was committed") }
+        if index < commit { violate("I15", "\(name) returns \(index), \(commit) was committed") }
     }
 
     mutating func report(_ name: String, _ what: String) { violate(name, what) }

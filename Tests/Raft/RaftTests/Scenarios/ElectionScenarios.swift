@@ -157,7 +157,8 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `9 a candidate is ignored while there is a leader, and heard after silence`() throws
+    @Test func `9 a candidate is ignored while there is a leader, and considered after silence`()
+        throws
     {
         let cluster = try SimulatedCluster(voters: 3) { $0.preVote = false }
         cluster.elect(1)

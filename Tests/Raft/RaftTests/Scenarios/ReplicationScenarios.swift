@@ -210,7 +210,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `19 a silent follower gets no more than the window`(byCount: Bool) throws {
+    func `19 an unresponsive follower gets no more than the window`(byCount: Bool) throws {
         let cluster = try plain(3) { configuration in
             configuration.batchesAppends = false
             configuration.maxInflightMessages = byCount ? 3 : 1_000

@@ -98,7 +98,7 @@ import Testing
 
     // MARK: - Reads
 
-    @Test func `40 a new leader answers no read before it has committed in its term`() throws {
+    @Test func `40 a new leader serves no read before it has committed in its term`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         cluster.propose(1)
@@ -127,7 +127,7 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `40b a cut-off leader never answers`() throws {
+    @Test func `40b a cut-off leader never serves a read`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         cluster.isolate(1)
@@ -143,7 +143,7 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `40c late and repeated answers never confirm a later read`() throws {
+    @Test func `40c late and repeated responses never confirm a later read`() throws {
         let cluster = try SimulatedCluster(voters: 3)
         cluster.elect(1)
         cluster.with(1) { try? $0.readIndex(context: 7) }
@@ -193,7 +193,7 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    @Test func `40f a lease answers alone, but not after the clock stood still`() throws {
+    @Test func `40f a lease serves reads alone, but not after the clock stood still`() throws {
         let cluster = try SimulatedCluster(voters: 3) { $0.readMode = .lease }
         // A replica that starts keeps what it may have promised before.
         cluster.run(ticks: 10)

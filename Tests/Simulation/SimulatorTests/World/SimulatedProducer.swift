@@ -195,7 +195,7 @@ final class SimulatedProducer: CustomStringConvertible, @unchecked Sendable {
                 .flatMap(\.partitionResponses)
                 .first { $0.index == batch.place.partition }
             guard let part else {
-                world.ledger.report("no answer for \(batch.place)")
+                world.ledger.report("no response for \(batch.place)")
                 return nil
             }
             return took(part, batch)

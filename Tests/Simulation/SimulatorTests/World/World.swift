@@ -233,7 +233,7 @@ final class World: @unchecked Sendable {
         var found: [(offset: Int64, id: RecordID)] = []
         while true {
             guard let part = await fetch(place, Int64(found.count), client) else {
-                auditFailure = "\(place) \(found.count): no answer"
+                auditFailure = "\(place) \(found.count): no response"
                 return false
             }
             switch ErrorCode(rawValue: part.errorCode) {
