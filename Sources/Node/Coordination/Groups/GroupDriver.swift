@@ -13,7 +13,8 @@ package typealias GroupService = CoordinatorService<GroupDriver>
 package struct GroupDriver: CoordinatorDriver {
     package static let topic = InternalTopic.consumerOffsets
 
-    /// Names that one job of the pattern worker matches, so that groups take turns on it.
+    /// The number of names that one job of the pattern worker matches, so that groups take turns on
+    /// it.
     private static let namesPerJob = 512
 
     let settings: GroupSettings
@@ -111,7 +112,8 @@ package struct GroupDriver: CoordinatorDriver {
         var matches: [String: [String]] = [:]
         for pattern in query.patterns {
             let visibility = query.visibility[pattern]
-            // A new coordinator learns whose pattern it is from the member's next heartbeat.
+            // A new coordinator learns which principal owns the pattern from the member's next
+            // heartbeat.
             if visibility == nil, authorizer?.enforcesAcls == true { continue }
             var found: [String] = []
             for start in stride(from: 0, to: names.count, by: Self.namesPerJob) {

@@ -2,7 +2,7 @@ import Coordinators
 import NodeCore
 import Platform
 
-/// Logs what happens to the groups of one partition of `__consumer_offsets`.
+/// Logs the events of the groups in one partition of `__consumer_offsets`.
 struct GroupLog: GroupObserver {
     private let log: EventLog
 

@@ -2,7 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
-/// Keeps out of `__consumer_offsets` what a node of release 0.1.0 would read differently.
+/// Keeps records that a node of release 0.1.0 would misread out of `__consumer_offsets`.
 ///
 /// Such a node skips a record with a string that is not UTF-8, and ignores an offset's own expiry.
 /// Until the feature level rules those nodes out, names that are not UTF-8 are refused, and other

@@ -3,7 +3,8 @@ import Coordinators
 import Partitions
 import Platform
 
-/// What one kind of coordinator needs beyond its pure ``CoordinatorShard``.
+/// The settings and side effects that one kind of coordinator needs beyond its pure
+/// ``CoordinatorShard``.
 package protocol CoordinatorDriver: Sendable {
     associatedtype Shard: CoordinatorShard
 
@@ -11,7 +12,7 @@ package protocol CoordinatorDriver: Sendable {
     var snapshots: SnapshotPolicy { get }
     /// Nanoseconds between two calls of ``CoordinatorShard/removeExpired(image:now:)``.
     var retentionInterval: Int64 { get }
-    /// Milliseconds after which that call removes what is not used.
+    /// Milliseconds of disuse after which that call removes an entry.
     var expiryAge: Int64 { get }
 
     func makeShard(partition: Int32, clock: any Clock, generator: SeededGenerator) -> Shard

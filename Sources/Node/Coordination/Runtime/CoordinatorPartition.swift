@@ -6,10 +6,10 @@ import Partitions
 import Platform
 import RaftRuntime
 
-/// One partition of a coordinator's topic: gives the pure shard its log, its clock, and the requests
-/// that wait for it.
+/// One partition of a coordinator's topic: connects the pure shard to its log, its clock and its
+/// waiting requests.
 ///
-/// Every replica replays the log, so one that comes to lead has the state at once.
+/// Every replica replays the log, so a new leader has the state at once.
 ///
 /// | the replica | requests |
 /// |---|---|
@@ -20,9 +20,9 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     // Unchecked: confined to the runtime's loop.
     typealias Shard = Driver.Shard
 
-    /// Deadlines are kept that much late at most, so that many cost one call.
+    /// A deadline may fire this much late, so that many deadlines share one call.
     private static var leastDelay: Int64 { .milliseconds(50) }
-    /// Between the failure of a sequential write and its report.
+    /// The delay between the failure of a sequential write and its report.
     private static var failureDelay: Int64 { .milliseconds(1) }
 
     let index: Int32
@@ -58,7 +58,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     var ledShard: Shard? { writer == nil ? nil : shard }
 
-    /// It leads, or will once everything of earlier leaders is replayed.
+    /// Whether this replica leads, or will once the entries of earlier leaders are replayed.
     var isElected: Bool {
         guard let partition = replicatedLog.partition, !partition.hasFailed else { return false }
         return partition.replica.info.isLeader
@@ -187,7 +187,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         }
         guard writer === self.writer, let shard else { return }
         run { $0.appendFinished(write.id, error, now: $1) }
-        // What a later release wrote would be lost.
+        // A snapshot would lose the records that a later release wrote.
         guard shard.unknownRecords == 0 else { return }
         replicatedLog.snapshotIfDue(stateRecords: shard.recordCount) {
             guard let shard = self.shard else { return nil }

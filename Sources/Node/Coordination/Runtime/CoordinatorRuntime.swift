@@ -74,7 +74,7 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
         await partitions[partition]?.request(from: client, body)
     }
 
-    /// Why a request was not taken.
+    /// Returns the error for a request that was not accepted.
     func refusal(partition: Int32) -> ErrorCode {
         partitions[partition]?.isElected == true ? .coordinatorLoadInProgress : .notCoordinator
     }
@@ -135,7 +135,7 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
         guard !clock.isStarting else { return scheduleFirstCheck() }
         guard clock.mayExpire(after: driver.expiryAge) else { return }
         for partition in led {
-            // One per turn: each may have very many names.
+            // One partition per turn: each may have very many keys.
             loop.execute { [published] in
                 partition.run { $0.removeExpired(image: published.current, now: $1) }
             }

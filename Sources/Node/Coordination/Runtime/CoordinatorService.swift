@@ -38,15 +38,15 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
         locate(key).flatMap { leaders.leader(of: $0.partition, in: published.current) }
     }
 
-    /// The error for a client whose request was not taken.
+    /// Returns the error for a client whose request was not accepted.
     package func refusal(key: String) async -> ErrorCode {
         guard let place = locate(key) else { return .notCoordinator }
         return await place.runtime.refusal(partition: place.partition.index)
     }
 
-    /// `nil` when this node is not the coordinator, or stops being it before the reply.
+    /// Returns `nil` if this node is not the coordinator, or stops being it before the reply.
     ///
-    /// The driver hears of it if `client` disconnects while the request waits.
+    /// The driver is notified if `client` disconnects while the request waits.
     package func request(
         key: String,
         of client: (any RequestOrigin)? = nil,
@@ -60,7 +60,7 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
         )
     }
 
-    /// Whether no other node can have become the coordinator before this was asked.
+    /// Whether no other node can have become the coordinator before this call.
     package func confirmsLead(key: String) async -> Bool {
         guard let place = locate(key) else { return false }
         return await place.runtime.confirmsLead(partition: place.partition.index)

@@ -7,17 +7,17 @@ import Platform
 
 /// Appends a coordinator's records and snapshots during one term of leadership.
 ///
-/// A snapshot writes the state again as the records it was made of, a part at a time. A part is
-/// appended only while every earlier write is applied, so that it undoes none. Writes that come
-/// meanwhile are held until it has been proposed, about as long as one commit takes.
+/// A snapshot rewrites the state as ordinary records, one part at a time. A part is appended only
+/// when every earlier write is applied, so that it undoes none. Writes that arrive meanwhile are
+/// held until the part has been proposed, which takes about as long as one commit.
 final class CoordinatorWriter: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
 
     private static let timeoutMilliseconds: Int32 = 5_000
-    /// What a group's deletion takes may be many records.
+    /// Deleting a group may take many records.
     private static let writeBatchBytes = 16 << 20
     private static let snapshotBatchBytes = 64 << 10
-    /// Bytes of a snapshot's part, unless a single name has more.
+    /// The size of a snapshot's part, unless a single key has more bytes.
     private static let partBytes = 256 << 10
 
     private enum Mode {
@@ -97,12 +97,12 @@ final class CoordinatorWriter: @unchecked Sendable {
 
     // MARK: Snapshots
 
-    /// - Returns: The offset from which the log says everything; `nil` if a part failed.
+    /// - Returns: The offset from which the log holds the whole state; `nil` if a part failed.
     func writeSnapshot(of shard: some CoordinatorShard) async -> Int64? {
         guard await drain() else { return nil }
-        // Not sooner: a name whose first write was in flight is known only now.
+        // Read after draining, to include a key whose first write was in flight.
         var keys = shard.snapshotKeys[...]
-        // What open transactions wrote is not written again, so it must stay.
+        // The records of open transactions are not rewritten, so they must stay in the log.
         let start = log.stableEnd
         while true {
             var records: [CoordinatorRecord] = []

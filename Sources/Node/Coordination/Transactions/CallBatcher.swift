@@ -4,11 +4,11 @@ import NodeCore
 import Platform
 import RaftRuntime
 
-/// Sends requests to other nodes in their order, several per node call when many are under way.
+/// Sends requests to other nodes in order, batching several per node call under load.
 ///
-/// A request leaves at once while its node has fewer than ``maxCallsPerNode`` calls in flight. So a
-/// partition that cannot commit delays others only under load, and the node's limit of calls that
-/// it serves at once is never reached.
+/// A request is sent at once while its node has fewer than ``maxCallsPerNode`` calls in flight. So
+/// a partition that cannot commit delays others only under load, and the receiver's limit on
+/// concurrent calls is never reached.
 actor CallBatcher<Request: PartitionsRequest>: LoopActor {
     static var maxCallsPerNode: Int { 32 }
 

@@ -72,7 +72,8 @@ package struct MarkerAppender: NodeCallHandler {
                         $0.producerID == producer
                     })
                 {
-                    // An uncommitted batch, or one that a newer leader has, may yet open one.
+                    // An uncommitted batch, or one that a newer leader has, may yet open a
+                    // transaction.
                     if kept.nextOffset == kept.log.logEndOffset.rawValue {
                         let leads = Task(executorPreference: shard.loop) {
                             await kept.confirmsLead()

@@ -2,15 +2,15 @@ import KafkaProtocol
 import Platform
 import Synchronization
 
-/// Since when the partitions of deleted topics have taken no marker.
+/// Tracks for how long the partitions of deleted topics have failed to accept markers.
 final class MarkerOutages: Sendable {
-    /// For how long such a partition holds transactions up; an election takes much less.
+    /// How long such a partition may block transactions; an election takes much less.
     private static let timeout = Int64.seconds(20)
 
-    /// The first and the last of the failures in a row, by the monotonic clock.
+    /// The times of the first and last consecutive failure, by the monotonic clock.
     private let failures = Mutex<[TopicPartition: ClosedRange<Int64>]>([:])
 
-    /// Takes a failed attempt; true if the outage has outlasted the timeout.
+    /// Records a failed attempt; returns true if the outage has outlasted the timeout.
     func failed(at partition: TopicPartition, now: Int64) -> Bool {
         failures.withLock { failures in
             func isCurrent(_ run: ClosedRange<Int64>) -> Bool {

@@ -95,7 +95,8 @@ package final class MarkerWriter: Sendable {
         return retried
     }
 
-    /// Whether this node's metadata has what the producer's earlier coordinators have deferred.
+    /// Whether this node's metadata has the markers that the producer's earlier coordinators
+    /// deferred.
     private func knowsDeferredMarkers(before marker: TransactionMarker) async -> Bool {
         let (producer, epoch) = (marker.producer.id, marker.coordinatorEpoch)
         if confirmedEpochs.withLock({ $0[producer] == epoch }) { return true }
@@ -205,7 +206,7 @@ package final class MarkerWriter: Sendable {
         return results
     }
 
-    /// The newer of what the replica on this node knows and what the metadata says.
+    /// Returns the leader known to the local replica or to the metadata, whichever is newer.
     private func leader(
         of partition: MetadataImage.Partition,
         in image: MetadataImage

@@ -3,7 +3,7 @@ import KafkaProtocol
 import NodeCore
 import Partitions
 
-/// A request to another node about some partitions, answered by one error code per partition.
+/// A request to another node about some partitions; the response has one error code per partition.
 ///
 /// One node call carries several requests.
 protocol PartitionsRequest: Sendable, BinaryCodable {
@@ -36,7 +36,7 @@ enum PartitionsCall {
         Field(\.epoch, as: .standard.nonNegative)
     )
 
-    /// A u16 length precedes it, as its topic has none.
+    /// A u16 length precedes the reference, since its topic name has no length prefix.
     fileprivate static let reference = Layout<PartitionReference>(minimumSize: 2) {
         reference,
         writer in

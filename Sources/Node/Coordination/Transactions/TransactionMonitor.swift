@@ -5,7 +5,7 @@ import Platform
 
 /// Turns the events of a node's transaction coordinators into metrics and log lines.
 package final class TransactionMonitor: TransactionObserver, Sendable {
-    /// A marker that fails that often has waited for longer than an election takes.
+    /// A marker that fails this often has waited for longer than an election takes.
     private static let attemptsBeforeWarning = 25
 
     private let open: Gauge

@@ -3,7 +3,7 @@ import KafkaProtocol
 
 package typealias TransactionService = CoordinatorService<TransactionDriver>
 
-/// A deposed coordinator must not answer from its stale state: it could acknowledge a commit that
+/// A deposed coordinator must not respond from its stale state: it could acknowledge a commit that
 /// never happens, or let a late batch open a transaction that nobody ends. So every reply rests on
 /// a committed write, or on a confirmation of leadership.
 extension CoordinatorService: LocalTransactionCoordinator where Driver == TransactionDriver {

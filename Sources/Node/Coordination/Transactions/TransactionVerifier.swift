@@ -109,7 +109,7 @@ package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
 
     private static func appendError(_ error: ErrorCode) -> ErrorCode {
         switch error {
-        // PRODUCER_FENCED is fatal to clients; after this one they can abort and go on.
+        // PRODUCER_FENCED is fatal to clients; after this error they can abort and continue.
         case .producerFenced: .invalidProducerEpoch
         case .notCoordinator, .coordinatorLoadInProgress, .requestTimedOut, .kafkaStorageError,
             .operationNotAttempted, .unknownServerError:
