@@ -9,11 +9,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Fetches, in one session, those of a loop's partitions of a link that one source broker leads;
-/// confined to that loop.
+/// Fetches, in one session, a loop's partitions of a link that one source broker leads; confined to
+/// that loop.
 ///
 /// The next fetch is sent once a response's batches are proposed, so the source and the network
-/// work while our disks and followers do.
+/// work in parallel with the local disks and followers.
 final class BrokerFetcher: @unchecked Sendable {
     // Unchecked: confined to the shard's loop; the codec worker gets intakes, which are values.
     private static let responseLimits = (16 << 10)...(8 << 20)
@@ -21,7 +21,7 @@ final class BrokerFetcher: @unchecked Sendable {
     private static let responsesInFlight = 4
     private static let maxWaitMilliseconds: Int32 = 500
     private static let idlePause = Int64.milliseconds(10)
-    /// A partition may always have so many aborted transactions, as one that is produced to.
+    /// A partition may always have this many aborted transactions, like one that is produced to.
     private static let guaranteedAborted = 256
 
     private struct Arrival {
@@ -35,10 +35,10 @@ final class BrokerFetcher: @unchecked Sendable {
     private let address: SocketAddress
     private var settings: ClientSettings
     private let shard: PartitionShard
-    /// `nil` once it has stopped.
+    /// `nil` once the fetcher has stopped.
     private var router: LinkRouter?
     private var mirrors = FetchedMirrors()
-    /// As of the last fetch; a mirror saves more from level 4 on.
+    /// The feature level as of the last fetch; a mirror saves more state from level 4 on.
     private var featureLevel = FeatureLevel.initial
     private var connection: BrokerConnection?
     private var session: SourceSession?
@@ -165,14 +165,14 @@ final class BrokerFetcher: @unchecked Sendable {
         if !hasAdvanced { await shard.loop.sleep(nanoseconds: Self.idlePause) }
     }
 
-    /// Acts on what the response has left out.
+    /// Handles the partitions that the response left out.
     private func finishFetch(sentAt time: Int64, throttle milliseconds: Int32, hadSpace: Bool) {
         guard let session else { return }
         let now = clock.monotonicNanoseconds
         if session.reportsChanges { (mirrors.contact.time, mirrors.contact.arrival) = (time, now) }
         mirrors.contact.throttleMilliseconds = milliseconds
         var settled: [PartitionMirror] = []
-        // One that was added meanwhile waits for the next response.
+        // A mirror that was added meanwhile waits for the next response.
         for mirror in mirrors.active where has(mirror) && !session.awaitsRequest(mirror.id) {
             let uncompared = mirror.uncompared
             if mirror.position.map(session.isUnchanged) == true {
@@ -201,7 +201,7 @@ final class BrokerFetcher: @unchecked Sendable {
 
     // MARK: Responses
 
-    /// `hasAdvanced` says that the response had a new batch, or one to compare.
+    /// `hasAdvanced` is true if the response had a new batch, or one to compare.
     private func take(
         _ responses: [SourceSession.FetchResult],
         fetchedAt time: Int64
@@ -274,8 +274,8 @@ final class BrokerFetcher: @unchecked Sendable {
         return (!compared.isEmpty || intakes.contains { !$0.batches.isEmpty }, bytes)
     }
 
-    /// Has an entry for each comparison that has advanced: the rest of its records, if those
-    /// continue the log.
+    /// Returns an element per comparison that advanced: the rest of its records, if those continue
+    /// the log.
     private func compare(_ arrivals: [Arrival], fetchedAt time: Int64) async -> [Arrival?] {
         // The reads of the mirrors' segments overlap.
         let reads = arrivals.map { arrival in
@@ -341,7 +341,7 @@ final class BrokerFetcher: @unchecked Sendable {
             )
             return false
         }
-        // A partition that the source has not read for this response has no end in it.
+        // The response has no end offset for a partition that the source did not read.
         guard isDiverging else { return data.highWatermark >= 0 }
         let reason =
             "the source's log was truncated: its epoch \(data.divergingEpoch.epoch) ends at offset"
@@ -351,7 +351,8 @@ final class BrokerFetcher: @unchecked Sendable {
         return false
     }
 
-    /// In jobs of bounded size, between which produces get their turn at the worker.
+    /// Checks the intakes in jobs of bounded size, between which produces get their turn at the
+    /// worker.
     private func check(_ unchecked: [MirrorIntake]) async -> [MirrorIntake] {
         var intakes = unchecked
         while let first = intakes.firstIndex(where: { !$0.isDone }) {
@@ -385,7 +386,7 @@ final class BrokerFetcher: @unchecked Sendable {
         if !intake.batches.isEmpty,
             let reason = capacityShortage(mirror.partition, isAdmitted, on: shard)
         {
-            // That may free the space.
+            // Following the source's start may free the space.
             if intake.failure == nil { mirror.followStart() }
             router?.postpone(mirror, because: reason)
             return

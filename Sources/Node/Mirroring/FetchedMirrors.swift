@@ -1,26 +1,26 @@
 import KafkaProtocol
 
-/// The mirrors of one fetch session, of which a fetch looks only at the active ones.
+/// The mirrors of one fetch session; a fetch examines only the active ones.
 ///
 /// | a mirror becomes | when |
 /// |---|---|
 /// | idle | a response leaves it out as unchanged, and it ``PartitionMirror/isSettled`` |
-/// | active | it is added, a response has it, or something changes here that it acts on |
+/// | active | it is added, a response includes it, or a local change affects it |
 ///
-/// A response that leaves out an idle mirror would change only its times, so all of them share one
-/// ``SessionContact``. Confined to the fetcher's loop.
+/// A response that leaves out an idle mirror would change only its timestamps, so all idle mirrors
+/// share one ``SessionContact``. Confined to the fetcher's loop.
 struct FetchedMirrors {
     let contact = SessionContact()
     private var members: [TopicPartition: PartitionMirror] = [:]
     private var activeMembers: [TopicPartition: PartitionMirror] = [:]
-    /// Since the last request.
+    /// The partitions removed since the last request.
     private var removed: Set<TopicPartition> = []
 
     var isEmpty: Bool { members.isEmpty }
 
     subscript(id: TopicPartition) -> PartitionMirror? { members[id] }
 
-    /// By partition.
+    /// The active mirrors, sorted by partition.
     var active: [PartitionMirror] { activeMembers.values.sorted { $0.id < $1.id } }
 
     mutating func add(_ mirror: PartitionMirror) {
@@ -45,17 +45,17 @@ struct FetchedMirrors {
         activeMembers = members
     }
 
-    /// The last response has left these out, and ``contact`` has its time.
+    /// Marks mirrors that the last response left out as idle; ``contact`` has that response's time.
     mutating func makeIdle(_ mirrors: [PartitionMirror]) {
         guard !mirrors.isEmpty else { return }
         for mirror in mirrors where activeMembers[mirror.id] === mirror {
             mirror.source.becomeIdle(sharing: contact)
         }
-        // A new table: walking one takes as long as its capacity is large.
+        // Builds a new dictionary, since iterating one takes time proportional to its capacity.
         activeMembers = activeMembers.filter { !$0.value.source.isIdle }
     }
 
-    /// What the session must learn for its next request.
+    /// Returns the changes that the session needs for its next request.
     mutating func takeChanges() -> (positions: [SourcePosition], removed: [TopicPartition]) {
         var positions: [SourcePosition] = []
         for mirror in active {

@@ -8,10 +8,10 @@ import Partitions
 import Platform
 import Synchronization
 
-/// Gives each of one loop's partitions of a link to the fetcher of the broker that leads it at
-/// the source; confined to that loop.
+/// Assigns each of one loop's partitions of a link to the fetcher for its leader at the source;
+/// confined to that loop.
 ///
-/// A partition comes back here after any error, so a problem of one holds up no other.
+/// A partition returns here after any error, so an error in one partition delays no other.
 final class LinkRouter: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private typealias Lookup = KafkaClient.OffsetLookup
@@ -19,7 +19,7 @@ final class LinkRouter: @unchecked Sendable {
     /// Also lets the partitions that are elected together share one lookup.
     private static let interval = Int64.milliseconds(50)
 
-    /// Lookups go to the source's brokers in turn; not all of them are outdated for so long.
+    /// Lookups go to the source's brokers in turn, and not all of them stay outdated this long.
     private static let longestOutdated = Int64.seconds(120)
 
     let link: KafkaUUID
@@ -29,14 +29,14 @@ final class LinkRouter: @unchecked Sendable {
     /// Each is either in `waiting` or with the fetcher at its address.
     private var members: [TopicPartition: (mirror: PartitionMirror, address: SocketAddress?)] = [:]
     private var waiting: Set<TopicPartition> = []
-    /// Those of `waiting` whose leaders are being asked for offsets.
+    /// The partitions in `waiting` whose leaders are being asked for offsets.
     private var lookingUp: Set<TopicPartition> = []
     private let audits = AuditQueue()
     private var fetchers: [SocketAddress: BrokerFetcher] = [:]
     private var isRouting = false
     /// The source stays reachable through these while its bootstrap brokers are down.
     private var knownBrokers: [SocketAddress] = []
-    /// As they were when ``knownBrokers`` were learned.
+    /// The link's addresses and credentials at the time when ``knownBrokers`` were learned.
     private var access: (bootstrap: [BrokerEndpoint], credentials: String?) = ([], nil)
     private var lookups = 0
 
@@ -56,7 +56,7 @@ final class LinkRouter: @unchecked Sendable {
     func add(_ mirror: PartitionMirror) {
         let id = mirror.id
         guard members[id]?.mirror !== mirror else { return }
-        // That of a deleted topic of the same name.
+        // An old entry belongs to a deleted topic of the same name.
         if let old = members[id]?.mirror { remove(old) }
         environment.changes.add(1, ordering: .relaxed)
         members[id] = (mirror, nil)
@@ -76,7 +76,7 @@ final class LinkRouter: @unchecked Sendable {
         if fetchers[address]?.isEmpty == true { fetchers.removeValue(forKey: address)?.stop() }
     }
 
-    /// Has the next fetch look at the mirror, although the source may have nothing new for it.
+    /// Has the next fetch examine the mirror, although the source may have nothing new for it.
     func activate(_ mirror: PartitionMirror) {
         members[mirror.id]?.address.flatMap { fetchers[$0] }?.activate(mirror.id)
     }
@@ -104,7 +104,8 @@ final class LinkRouter: @unchecked Sendable {
             warn("a link is delayed", mirror, reason)
         }
         CoverageMark.mirrorPostponed.hit()
-        // Leaving the idle partitions counts as an answer, which would undo this.
+        // Activate first: leaving the idle state counts as a response, which would undo the
+        // postponement.
         activate(mirror)
         mirror.source.postpone(reason, isRoutine: isRoutine, at: now)
         remove(mirror)
@@ -168,7 +169,8 @@ final class LinkRouter: @unchecked Sendable {
         isRouting = false
     }
 
-    /// A cluster that merely has the source's addresses is a delay, but one with its topics is not.
+    /// Another cluster at the source's addresses is only a delay, unless it also has the source's
+    /// topics.
     private func topicIDsOfOtherCluster(_ mirrors: [PartitionMirror]) async -> Set<KafkaUUID> {
         guard let checked = try? await makeClient() else { return [] }
         var settings = checked.settings
@@ -190,7 +192,7 @@ final class LinkRouter: @unchecked Sendable {
     func makeClient() async throws(ClientError) -> ClusterClient {
         let given = try await environment.sources.client(for: link, on: shard.loop)
         given.close()
-        // Another login is not for the hosts that the last one was told of.
+        // New credentials must not be sent to hosts that were learned with the old ones.
         if let now = shard.environment.published.read({ $0.links[link] }),
             now.bootstrap != access.bootstrap || now.credentials != access.credentials
         {
@@ -329,7 +331,8 @@ final class LinkRouter: @unchecked Sendable {
             try await Lookup(position, in: client).results(of: wanted.map(\.id))
         }
         let starts = try await lookUp(.earliest, mirrors)
-        // Before the search by time, so that no record is written between "none" and this end.
+        // Read before the search by time, so that no record falls between an empty result and this
+        // end.
         let ends = try await lookUp(.latest, mirrors)
         let timed = mirrors.filter { !$0.hasBegun && $0.topic.startTime != nil }
         var found: Lookup.Results = [:]

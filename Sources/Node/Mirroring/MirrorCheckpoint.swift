@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import KafkaWire
 
-/// What a partition remembers of the link that writes it, or wrote it last.
+/// A partition's durable state about the link that writes it, or wrote it last.
 ///
 /// A command carries the whole value.
 package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
@@ -18,13 +18,14 @@ package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
     package let linkID: KafkaUUID
     /// The first offset that the link asked the source for.
     package let origin: Int64
-    /// The log keeps nothing below: ``origin``, or 0 if it had its own records up to there.
+    /// The log keeps nothing below this offset: ``origin``, or 0 if it had its own records up to
+    /// there.
     package let start: Int64
     /// A leader epoch of the source that lasted at least until the log's end; -1 if unknown.
     package var sourceEpoch: Int32 = -1
-    /// Milliseconds since 1970.
+    /// The time, in milliseconds since 1970, as of which the log is complete.
     ///
-    /// The log has every tombstone and marker that it needs of those that the source had then.
+    /// The log has every needed tombstone and marker that the source had at that time.
     package var completeAt: Int64
     /// Empty below feature level 4.
     package var history = MirrorHistory()
@@ -91,7 +92,7 @@ package struct MirrorCheckpoint: Sendable, Equatable, BinaryCodable {
     }
 }
 
-/// What decides whether a mirror may follow its source's log, and its start.
+/// The state that decides whether a mirror may follow its source's log and start offset.
 package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     /// An epoch in which the source was found to continue the log; -1 if none is recorded.
     package var leaderEpoch: Int32 = -1
@@ -103,7 +104,8 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
     package var undoneAt: Int64 = 0
     /// The source has diverged, and has not been found to have the log's records since.
     package var mustCompare = false
-    /// The records below may lack a tombstone, until a ``TombstoneAudit`` shows that they do not.
+    /// Records below this offset may lack a tombstone, until a ``TombstoneAudit`` shows that they
+    /// do not.
     package var doubtBefore: Int64 = 0
     /// The latest offsets that the source deleted before they were copied.
     package var gap: Range<Int64>?
@@ -125,7 +127,7 @@ package struct MirrorHistory: Sendable, Equatable, BinaryCodable {
         .map({ $0 < $1 ? $0..<$1 : nil }, encoding: { ($0?.lowerBound ?? 0, $0?.upperBound ?? 0) })
 }
 
-/// Where a partition stopped being a mirror, and what that aborted.
+/// The offset at which a partition stopped being a mirror, and the transactions that this aborted.
 package struct MirrorPromotion: Sendable, Equatable, BinaryCodable {
     package struct Transaction: Sendable, Equatable {
         package let producerID: Int64
@@ -145,7 +147,7 @@ package struct MirrorPromotion: Sendable, Equatable, BinaryCodable {
     /// -1 if the log never had a producer.
     package let highestProducerID: Int64
     package let abortedCount: Int
-    /// The oldest ``maxListed`` of them.
+    /// The oldest ``maxListed`` aborted transactions.
     package let aborted: [Transaction]
 
     package static let layout = Layout(

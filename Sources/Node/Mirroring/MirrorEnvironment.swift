@@ -4,18 +4,18 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// How the sources of links are reached; called on any loop.
+/// Connects to the sources of links; called on any loop.
 package protocol MirrorSources: AnyObject, Sendable {
-    /// A new client for the link's source, whose connections check the source's cluster ID.
+    /// Returns a new client for the link's source, whose connections check the source's cluster ID.
     ///
-    /// It is asked for again after a failure, so that changed credentials take effect.
+    /// It is called again after a failure, so that changed credentials take effect.
     func client(for link: KafkaUUID, on loop: EventLoop) async throws(ClientError) -> ClusterClient
 
     /// This node's share of the link's rate; `nil` for no limit.
     func bytesPerSecond(of link: KafkaUUID) -> Int?
 }
 
-/// What the mirrors of a node share.
+/// The state that the mirrors of a node share.
 final class MirrorEnvironment: Sendable {
     private struct Debt {
         var bytes: Double
@@ -27,7 +27,7 @@ final class MirrorEnvironment: Sendable {
     let log = Logger("mirror")
     /// See ``NodeMirrors/changeCount()``.
     let changes = Atomic(0)
-    /// By link, what was fetched and its rate has not yet made up for.
+    /// Per link, the fetched bytes that its rate limit has not yet paid off.
     private let debts = Mutex<[KafkaUUID: Debt]>([:])
 
     init(sources: any MirrorSources, gate: any ProduceAdmitting) {

@@ -1,4 +1,4 @@
-/// Why a partition cannot go on copying; what it has copied stays.
+/// The reason why a partition cannot continue copying; the copied records stay.
 package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package enum Kind: UInt8, Sendable {
         /// The source's log no longer continues ours.

@@ -14,9 +14,9 @@ package struct MirrorIntake: Sendable {
     private static let shortestMessage = 14
     private static let magicPosition = 16
 
-    /// Each begins where the one before ends, and nobody else holds their bytes.
+    /// Contiguous batches, whose bytes are not shared with other buffers.
     package private(set) var batches: [RecordBatch] = []
-    /// The end of the log after them.
+    /// The end of the log after ``batches``.
     package private(set) var end: Int64
     /// The first offset from the fetched one on that has no record: the source has compacted it.
     package private(set) var firstRemoved: Int64?
@@ -71,7 +71,7 @@ package struct MirrorIntake: Sendable {
         {
             count += size
         }
-        // What follows them is judged by its header.
+        // The bytes after the whole batches are judged by their header.
         (rest, ownsBytes) = (rest.prefix(count + RecordBatch.headerBytes).copied(), true)
     }
 
@@ -123,7 +123,7 @@ package struct MirrorIntake: Sendable {
         budget -= batch.bytes.count
         try checkHeader(of: batch)
         let (base, next) = (batch.baseOffset.rawValue, batch.nextOffset.rawValue)
-        // Like a consumer, it skips what a response has before the offset that was asked for.
+        // Like a consumer, skip batches that precede the fetch offset.
         if batches.isEmpty, next <= fetchOffset { return }
         guard base >= end || batch.isGap && batches.isEmpty else {
             guard batches.isEmpty else { throw malformed("it begins at offset \(base)") }
@@ -171,7 +171,7 @@ package struct MirrorIntake: Sendable {
         }
     }
 
-    /// Returns what that has cost, in uncompressed bytes.
+    /// Returns the cost of the check, in uncompressed bytes.
     private func checkRecords(
         of batch: RecordBatch,
         with decoder: RecordDecoder

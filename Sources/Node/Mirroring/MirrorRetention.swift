@@ -5,7 +5,7 @@ import NodeCore
 import Partitions
 import Platform
 
-/// What a mirror's retention would delete, if it applied; used on the partition's loop.
+/// Computes what a mirror's retention would delete, if it applied; used on the partition's loop.
 struct MirrorRetention {
     /// The source measures other segments by another clock, so it may delete a little more.
     private static let tolerance = 0.1
@@ -29,7 +29,7 @@ struct MirrorRetention {
 
     private var clock: ClusterClock { shard.environment.clusterClock }
 
-    /// A node whose clock is in doubt takes no record for expired.
+    /// A node whose clock is in doubt treats no record as expired.
     private var maxAge: Int64 {
         milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
     }
@@ -57,7 +57,7 @@ struct MirrorRetention {
         return firstRetained.offset < 0 || firstRetained.offset >= start
     }
 
-    /// What is not copied yet counts with the average size of what is.
+    /// Records that are not copied yet count with the average size of the copied ones.
     private func keepsEnoughBytes(from start: Int64, sourceEnd: Int64) -> Bool {
         let (first, end) = (log.visibleStartOffset, log.logEndOffset)
         guard bytes >= 0, first < end else { return false }

@@ -56,9 +56,11 @@ extension PartitionCommand {
 }
 
 extension AppendError {
-    /// Why only its link may change a partition; `nil` if others may.
+    /// Creates the error for a write to a partition that only its link may change; `nil` if others
+    /// may write.
     ///
-    /// Either side suffices: a node's metadata may be older than the partition's log, or newer.
+    /// Either the metadata or the log suffices, since a node's metadata may be older than the
+    /// partition's log, or newer.
     fileprivate init?(ofMirror topic: MirrorConfiguration.State?, log: MirrorCheckpoint?) {
         guard topic ?? .promoted != .promoted || log?.isPromoted == false else { return nil }
         if topic == .mirroring || topic == .stopped {

@@ -2,7 +2,7 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// How one mirrored partition is doing, as its leader sees it; unknown offsets are -1.
+/// The status of one mirrored partition, as its leader sees it; unknown offsets are -1.
 package struct MirrorStatus: Sendable, Equatable {
     package enum Phase: UInt8, Sendable {
         /// The source has not yet sent its first batch, or shown that it has none.
@@ -20,7 +20,7 @@ package struct MirrorStatus: Sendable, Equatable {
     package let linkID: KafkaUUID
     package var phase: Phase
     package var logStart: Int64 = -1
-    /// Of what is committed here.
+    /// The end of the locally committed records.
     package var logEnd: Int64 = -1
     package var lastStable: Int64 = -1
     package var sourceStart: Int64 = -1
@@ -33,7 +33,7 @@ package struct MirrorStatus: Sendable, Equatable {
     /// Over the last five to ten seconds.
     package var bytesPerSecond: Int64 = 0
     package var offsetsPerSecond: Int64 = 0
-    /// Milliseconds since 1970 at which the last fetch was sent that the source answered.
+    /// Milliseconds since 1970 at which the last fetch that got a response was sent.
     package var lastContact: Int64?
     /// Whether ``sourceEnd`` is from the last seconds, and of the log that is copied.
     package var isSourceEndCurrent = false
@@ -41,7 +41,7 @@ package struct MirrorStatus: Sendable, Equatable {
     package var gap: Range<Int64>?
     /// A comparison with the source's records has yet to show that the copy is right.
     package var isBeingVerified = false
-    /// Why nothing is copied now; it is tried again.
+    /// Why copying is delayed at the moment; it is retried.
     package var delay: String?
     package var failure: MirrorFailure?
     package var openTransactions = 0
@@ -71,7 +71,7 @@ package struct MirrorStatus: Sendable, Equatable {
 package enum MirrorRefusal: Error, Sendable, Equatable, CustomStringConvertible {
     /// To be tried again, maybe on another node; the step may have taken effect.
     case notLeader
-    /// By this node's metadata, which may be behind.
+    /// According to this node's metadata, which may be behind.
     case notMirrored
     case endsElsewhere(Int64)
     /// To be tried again.

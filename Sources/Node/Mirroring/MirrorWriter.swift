@@ -10,8 +10,8 @@ import RaftRuntime
 /// Proposes another log's batches at their own offsets, during one term of a partition's leader;
 /// confined to the partition's loop.
 ///
-/// It is the partition's only writer, and the log's end is its only cursor: a new leader goes on
-/// wherever the entries of the last one end.
+/// It is the partition's only writer, and the log's end is its only cursor: a new leader continues
+/// where the previous leader's entries end.
 package final class MirrorWriter: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     package let partition: Partition
@@ -19,7 +19,7 @@ package final class MirrorWriter: @unchecked Sendable {
     package internal(set) var linkID: KafkaUUID
     private let epoch: Int32
     private let clock: any Clock
-    /// These three include what is proposed and not yet committed.
+    /// These three include entries that are proposed and not yet committed.
     private var proposed: MirrorCheckpoint?
     private var proposedEnd: Int64 = 0
     private var proposedStart: Int64 = 0
@@ -38,7 +38,7 @@ package final class MirrorWriter: @unchecked Sendable {
 
     package var leads: Bool { partition.leaderEpoch == epoch }
 
-    /// That of an earlier link says nothing about this one's source.
+    /// This link's checkpoint; that of an earlier link says nothing about this link's source.
     package var checkpoint: MirrorCheckpoint? { proposed?.linkID == linkID ? proposed : nil }
 
     /// The first offset that clients see.
@@ -66,7 +66,7 @@ package final class MirrorWriter: @unchecked Sendable {
         try partition.replica.propose(RaftPayload(command.encoded()))
     }
 
-    /// Deletes for good, also what is hidden; returns whether there was anything to delete.
+    /// Deletes records permanently, including hidden ones; returns whether there were any.
     @discardableResult
     package func deleteRecords(before offset: Int64) throws(RaftError) -> Bool {
         let start = min(offset, end)
@@ -90,7 +90,8 @@ package final class MirrorWriter: @unchecked Sendable {
         proposed = checkpoint
     }
 
-    /// The batch gets our term as its epoch: a replica recognizes it in its segment by that.
+    /// The batch gets this leader's term as its epoch, by which a replica recognizes it in its
+    /// segment.
     package func propose(_ batch: RecordBatch, done: (() -> Void)? = nil) throws(RaftError) {
         try checkLead()
         precondition(batch.baseOffset.rawValue == end, "\(batch.baseOffset) after \(end)")
@@ -126,7 +127,7 @@ package final class MirrorWriter: @unchecked Sendable {
         while true {
             let isSettled = end == log.logEndOffset.rawValue && proposed == partition.log.mirror
             if isSettled, case .promoted(let promotion) = checkpoint?.stage { return promotion }
-            // Its producers and transactions are this cluster's own.
+            // The log's producers and transactions are this cluster's own.
             if isSettled, awaitsFollow, proposed?.isPromoted != false {
                 return MirrorPromotion(offset: end, highestProducerID: -1, aborted: [])
             }
@@ -162,7 +163,8 @@ package final class MirrorWriter: @unchecked Sendable {
         try save(current)
     }
 
-    /// One for each open transaction, from the log's end on; all proposals must be applied.
+    /// Returns a marker per open transaction, at offsets from the log's end on; all proposals must
+    /// be applied.
     func abortMarkers(timestamp: Int64) -> [RecordBatch] {
         log.producers.transactions.open.enumerated().map { index, transaction in
             let id = transaction.producerID

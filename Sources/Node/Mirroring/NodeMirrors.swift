@@ -16,13 +16,13 @@ package struct NodeMirrors: Sendable {
         self.published = published
     }
 
-    /// Nothing is fetched before.
+    /// Starts fetching.
     package func start(sources: any MirrorSources, gate: any ProduceAdmitting) async {
         let environment = MirrorEnvironment(sources: sources, gate: gate)
         for shard in shards { await run(on: shard) { $0.start(in: environment) }.value }
     }
 
-    /// Of one link or of all, by partition.
+    /// Returns the statuses of one link or of all, sorted by partition.
     package func statuses(of link: KafkaUUID? = nil) async -> [MirrorStatus] {
         var statuses: [MirrorStatus] = []
         for task in shards.map({ run(on: $0) { $0.statuses(of: link) } }) {
@@ -33,7 +33,7 @@ package struct NodeMirrors: Sendable {
         return ids.indices.sorted { ids[$0] < ids[$1] }.map { statuses[$0] }
     }
 
-    /// Grows when a mirror comes, goes, is configured, fails, is postponed or is fetched again.
+    /// Increases when a mirror is added, removed, configured, postponed or fetched again, or fails.
     package func changeCount() async -> Int {
         // All shards share one counter.
         guard let shard = shards.first else { return 0 }

@@ -12,7 +12,7 @@ struct OwnRecords: @unchecked Sendable {
     let partition: Partition
     let shard: PartitionShard
 
-    /// From the one that has `offset`; `nil` if none can be read now.
+    /// Returns batches from the one that holds `offset`; `nil` if none can be read now.
     func batches(from offset: Int64, bytes: Int) async -> [RecordBatch]? {
         var item = ReadItem(
             groupID: partition.groupID,

@@ -13,7 +13,8 @@ import RaftRuntime
 /// Copies one mirrored partition during one term of its leader; confined to the partition's loop.
 final class PartitionMirror: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
-    /// As at the source; the partition itself gets another name when its topic is deleted.
+    /// The partition's name at the source; the local partition is renamed when its topic is
+    /// deleted.
     let id: TopicPartition
     let writer: MirrorWriter
     let lineage: SourceLineage
@@ -66,13 +67,13 @@ final class PartitionMirror: @unchecked Sendable {
             && !writer.awaitsFollow && checkpoint?.promotion == nil && writer.leads
     }
 
-    /// Where the copying goes on; `nil` until the source has said where it begins.
+    /// The offset at which copying continues; `nil` until the source has reported where it begins.
     var nextOffset: Int64? {
         guard let origin = checkpoint?.origin ?? source.origin else { return nil }
         return max(end, origin, source.resumeAt ?? 0, lineage.history.gap?.upperBound ?? 0)
     }
 
-    /// What the next fetch compares with the log, before the copying goes on.
+    /// The offsets that the next fetch compares with the log before copying continues.
     var uncompared: Range<Int64>? { lineage.uncompared(sourceStart: source.start) }
 
     var position: SourcePosition? {
@@ -97,7 +98,7 @@ final class PartitionMirror: @unchecked Sendable {
 
     var needsAudit: Bool { lineage.history.doubtBefore > 0 && end >= source.end }
 
-    /// After ``livePeers(at:)``: whether further calls would do nothing but note their time, as long as
+    /// After ``recordContact(at:)``: whether further calls would only record their time, as long as
     /// nothing changes at the source or here.
     var isSettled: Bool {
         hasBegun && end >= source.end && uncompared == nil && !lineage.history.mustCompare
@@ -106,7 +107,8 @@ final class PartitionMirror: @unchecked Sendable {
             && completenessInterval ?? .max >= retentionCheckMilliseconds
     }
 
-    /// Milliseconds after which a compacted partition saves again when it last had everything.
+    /// The interval, in milliseconds, at which a compacted partition saves when it was last
+    /// complete.
     private var completenessInterval: Int64? {
         partition.configuration.compaction.map { max($0.deleteRetentionMilliseconds / 8, 1_000) }
     }
@@ -172,7 +174,7 @@ final class PartitionMirror: @unchecked Sendable {
                 remedy: "raise the feature level to 4 and resume the topic, which then checks them"
             )
         }
-        // A marker stays for that long after the last record of its transaction.
+        // A marker is retained for `limit` after the last record of its transaction.
         let ended = intake.batches.prefix { $0.baseOffset.rawValue < removed }
             .filter { $0.isControl && !$0.isGap }.map(\.producerID)
         let doubtful = log.producers.transactions.open.first {
@@ -187,11 +189,11 @@ final class PartitionMirror: @unchecked Sendable {
         }
     }
 
-    /// The intake's first offset without a record, if a tombstone there may have had its time.
+    /// Returns the intake's first offset without a record, if a tombstone there may have expired.
     private func lateHole(in intake: MirrorIntake) -> (offset: Int64, limit: Int64)? {
         guard let removed = intake.firstRemoved, let checkpoint, hasRecords, !isOvertaken,
             let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
-            // A clock that was set back does not know how long ago that was.
+            // After the clock was set back, the elapsed time is unknown.
             abs(clock.wallMilliseconds - max(checkpoint.completeAt, source.completeAt)) > limit
         else { return nil }
         return (removed, limit)
@@ -208,7 +210,7 @@ final class PartitionMirror: @unchecked Sendable {
         lineage.history.gap.flatMap { $0.upperBound > end ? min($0.lowerBound, end) : nil } ?? end
     }
 
-    /// Has the start pass the log's records if the intake begins with a gap.
+    /// Moves the log start past the existing records if the intake begins with a gap.
     func prepare(for intake: MirrorIntake) async {
         guard wantsRecords, endOfGap(in: intake) != nil, objection(to: intake) == nil else {
             return
@@ -218,7 +220,7 @@ final class PartitionMirror: @unchecked Sendable {
         await start.finishMove()
     }
 
-    /// Why the copy cannot go on beyond a gap yet.
+    /// Returns why copying cannot continue beyond a gap yet.
     func obstacle(to intake: MirrorIntake) -> String? {
         guard let resumed = endOfGap(in: intake) else { return nil }
         guard log.logEndOffset.rawValue == end else { return "its last records are not committed" }
@@ -232,15 +234,16 @@ final class PartitionMirror: @unchecked Sendable {
             + " deleted more"
     }
 
-    /// Records the gap, and returns the intake's batches with abort markers at its beginning.
+    /// Records the gap, and returns the intake's batches with abort markers at the gap's beginning.
     ///
-    /// The markers of the open transactions may have been in the gap, and the next marker of a
-    /// producer must not decide for them. Their records are all below the source's start. The later
-    /// records of one that is still open begin a transaction of their own, with the right outcome.
+    /// The markers of the open transactions may have been in the gap, and a producer's next marker
+    /// must not decide their outcome. Their records are all below the source's start. If a
+    /// transaction is still open, its later records begin a transaction of their own, with the
+    /// right outcome.
     private func skip(to resumed: Int64, in intake: MirrorIntake) -> [RecordBatch] {
         CoverageMark.mirrorOvertaken.hit()
         lineage.history.gap = startOfGap..<min(resumed, nextOffset ?? resumed)
-        // The epoch of the last record is about to be forgotten, and a restore must still show.
+        // The last record's epoch is about to be forgotten, and a restore must stay detectable.
         lineage.history.leaderEpoch = max(lineage.history.leaderEpoch, source.leaderEpoch)
         let markers = writer.abortMarkers(timestamp: clock.wallMilliseconds)
         let free = Offset(end + Int64(markers.count))
@@ -297,7 +300,8 @@ final class PartitionMirror: @unchecked Sendable {
             }
             #endif
             try writer.propose(batch, done: index == batches.count - 1 ? done : nil)
-            // It must not throw once `done` is promised; the next fetch moves the start otherwise.
+            // This must not throw once `done` is registered; if it fails, the next fetch moves the
+            // start.
             if let gap, batch.nextOffset.rawValue == gap.upperBound { try? start.pass(gap) }
             bytes += batch.bytes.count
             if !batch.isControl {
@@ -306,7 +310,7 @@ final class PartitionMirror: @unchecked Sendable {
         }
     }
 
-    /// The source has answered a fetch that was sent at `time`.
+    /// Records that the source has responded to a fetch that was sent at `time`.
     func recordContact(at time: Int64) {
         source.recordContact(at: time, now: clock.monotonicNanoseconds, logEnd: end)
         followStart()
@@ -314,14 +318,15 @@ final class PartitionMirror: @unchecked Sendable {
             source.completeAt - current.completeAt > interval
         else { return }
         current.completeAt = source.completeAt
-        // What is refused is proposed again after the next fetch.
+        // A refused proposal is repeated after the next fetch.
         try? writer.save(current)
     }
 
-    /// A response had no room for the records to compare; in a long backlog that takes many.
+    /// Notes a response without space for the records to compare; a long backlog causes many of
+    /// these.
     func awaitsComparison(at time: Int64) {
         source.compared(at: time)
-        // Whatever the comparison finds, a lag above zero claims nothing.
+        // Reporting a lag above zero is safe, whatever the comparison finds.
         if !lineage.history.mustCompare, source.end > end {
             source.sawEnd(at: time, now: clock.monotonicNanoseconds)
         }
@@ -333,7 +338,8 @@ final class PartitionMirror: @unchecked Sendable {
         await start.allow(before: offset)
     }
 
-    /// After a fetch that has shown the source to continue the log.
+    /// Follows the source's start; call it after a fetch has shown that the source continues the
+    /// log.
     func followStart() {
         guard !lineage.history.mustCompare || !hasRecords else { return }
         if hasBegun { lineage.accept(leaderEpoch: source.leaderEpoch) }

@@ -11,7 +11,7 @@ package struct RecordOverlap: Sendable {
         let content: Int
     }
 
-    /// As far as the batches of both sides reach; empty if the source has sent no intact one.
+    /// The offsets that the batches of both sides cover; empty if the source sent no intact batch.
     package let offsets: Range<Int64>
     /// The first offset at which the sides have different records.
     package private(set) var conflict: Int64?
@@ -19,7 +19,7 @@ package struct RecordOverlap: Sendable {
     package private(set) var missing: [Int64] = []
     /// Whether the source has the mirror's last record in ``offsets``; `nil` if there is none.
     package private(set) var endsAlike: Bool?
-    /// What the source has sent after a batch that ends with the wanted offsets.
+    /// The bytes that the source sent after a batch that ends with the wanted offsets.
     package private(set) var rest: ByteSlice?
 
     package init(
@@ -76,7 +76,7 @@ package struct RecordOverlap: Sendable {
         }
     }
 
-    /// None of a batch whose records cannot be read.
+    /// Returns no digests for a batch whose records cannot be read.
     private static func digests(of batch: RecordBatch, _ decoder: RecordDecoder) -> [Digest] {
         guard !batch.isGap, let bytes = try? decoder.recordBytes(of: batch) else { return [] }
         return bytes.withUnsafeBytes { raw in

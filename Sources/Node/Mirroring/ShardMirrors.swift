@@ -19,7 +19,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     private var named: [TopicPartition: PartitionMirror] = [:]
     private var routers: [KafkaUUID: LinkRouter] = [:]
 
-    /// Before any partition starts.
+    /// Must be called before any partition starts.
     package init(of shard: isolated PartitionShard) {
         self.shard = shard
         loop = shard.loop

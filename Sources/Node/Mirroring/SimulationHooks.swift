@@ -1,7 +1,7 @@
 import Platform
 
 extension CoverageMark {
-    /// A new leader goes on with a copy that another has begun.
+    /// A new leader continues a copy that another has begun.
     package static let mirrorResumed = Self("mirror-resumed")
     package static let mirrorBeganLate = Self("mirror-began-late")
     package static let mirrorCopiedCompacted = Self("mirror-copied-compacted")

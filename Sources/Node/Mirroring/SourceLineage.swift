@@ -3,11 +3,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Knows whether the source's log is the one that was copied, during one term; confined to the
+/// Tracks whether the source's log is the one that was copied, during one term; confined to the
 /// partition's loop.
 ///
-/// Epochs cannot show that: a source that starts from a copy of its disks uses them again. But it
-/// cannot do so without ending its connections, so each connection begins with a comparison.
+/// Epochs cannot show that, because a source that starts from a copy of its disks reuses them. But
+/// such a restart ends the source's connections, so each connection begins with a comparison.
 ///
 /// | after | is compared |
 /// |---|---|
@@ -15,7 +15,7 @@ import Platform
 /// | a divergence | every record at an offset that both sides have |
 final class SourceLineage {
     private enum Progress {
-        /// Up to this offset, of a whole comparison.
+        /// A full comparison has reached the offset `next`.
         case comparing(next: Int64, endsAlike: Bool)
         case done
     }
@@ -26,7 +26,7 @@ final class SourceLineage {
     /// A smaller rise is not worth an entry.
     private static let recordedEpochRise: Int64 = 1_000
 
-    /// Below feature level 4 it is only here, and ends with the term.
+    /// Below feature level 4 the history is only in memory, and ends with the term.
     var history: MirrorHistory
     private let writer: MirrorWriter
     private let published: PublishedImage
@@ -42,7 +42,7 @@ final class SourceLineage {
 
     var isStored: Bool { published.read { $0.featureLevel >= .level4 } }
 
-    /// What is refused is proposed again after the next fetch.
+    /// A refused proposal is repeated after the next fetch.
     func save() {
         guard var checkpoint = writer.checkpoint, checkpoint.history != history,
             checkpoint.promotion == nil, isStored
@@ -83,7 +83,7 @@ final class SourceLineage {
 
     // MARK: Comparing
 
-    /// A whole comparison goes on where it is.
+    /// Starts a new comparison; a full comparison in progress continues where it is.
     func reconnected() {
         if case .done = progress { progress = .comparing(next: 0, endsAlike: false) }
     }
@@ -93,7 +93,7 @@ final class SourceLineage {
         max(writer.start, writer.checkpoint?.start ?? 0, history.gap?.upperBound ?? 0)
     }
 
-    /// What has yet to be compared before anything is copied; `nil` if nothing.
+    /// Returns the offsets to compare before anything is copied; `nil` if there are none.
     func uncompared(sourceStart: Int64) -> Range<Int64>? {
         guard case .comparing(let next, _) = progress, writer.hasBegun else { return nil }
         #if CHRONIK_PLANT

@@ -39,17 +39,17 @@ package struct SourceSession {
     package static let versions: ClosedRange<Int16> = 5...firstWithTopicIDs
 
     private let newestVersion: Int16
-    /// Of the last request.
+    /// The version of the last request.
     package private(set) var version: Int16
     private var id: Int32 = 0
     private var epoch: Int32 = 0
     private var sent: [TopicPartition: SourcePosition] = [:]
     private var sentMaxBytes: Int32 = 0
-    /// Those of `sent` that have no topic ID.
+    /// The partitions in `sent` that have no topic ID.
     private var namedOnly: Set<TopicPartition> = []
     private var names: [KafkaUUID: String] = [:]
     private var fullRequests = 0
-    /// Since the last request.
+    /// The partitions refreshed since the last request.
     private var refreshed: Set<TopicPartition> = []
     /// The partitions of the last response; `nil` if it says nothing about the others.
     private var responded: Set<TopicPartition>?
@@ -88,7 +88,7 @@ package struct SourceSession {
         (request.sessionId, request.sessionEpoch, request.maxBytes) = (id, epoch, maxBytes)
         if epoch == 0 {
             names = [:]
-            // They take turns at the front, so that full responses starve none.
+            // Partitions take turns at the front, so that full responses starve none.
             let first = fullRequests % max(1, listed.count)
             listed = Array(listed[first...] + listed[..<first])
             fullRequests += 1
@@ -145,9 +145,9 @@ package struct SourceSession {
         return topic
     }
 
-    /// The response's partitions in its order, each once, with what the request said of them.
+    /// Returns the response's partitions in order, each once, with their requested positions.
     ///
-    /// `nil` if the broker has lost the session; the next request begins another.
+    /// It returns `nil` if the broker has lost the session; the next request begins another.
     package mutating func take(
         _ response: FetchResponse
     ) -> [FetchResult]? {

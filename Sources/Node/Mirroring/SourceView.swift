@@ -5,13 +5,13 @@ import Platform
 final class SessionContact {
     /// Milliseconds since 1970 at which its request was sent.
     var time: Int64 = 0
-    /// By the monotonic clock, when it came.
+    /// When the response arrived, by the monotonic clock.
     var arrival = Int64.min
-    /// Of a later response, which a quota has emptied.
+    /// The throttle time of a later response, which a quota has emptied.
     var throttleMilliseconds: Int32 = 0
 }
 
-/// What a leader has learned of one partition at the source; confined to the partition's loop.
+/// A leader's knowledge of one partition at the source; confined to the partition's loop.
 final class SourceView {
     private static let backoffLimits = Int64.milliseconds(100)...Int64.seconds(3)
     /// In characters; a source may send any text.
@@ -36,14 +36,16 @@ final class SourceView {
     private(set) var end: Int64 = -1
     private var lastStable: Int64 = -1
     private var lastContact: Int64?
-    /// By the monotonic clock, when a fetch last gave ``end``, and when the log last had all of it.
+    /// By the monotonic clock, when a fetch last returned ``end``, and when the log last reached
+    /// it.
     private(set) var endSeenAt = Int64.min
     private(set) var caughtUpAt = Int64.min
-    /// By the monotonic clock, since when responses with room have had nothing from this offset.
+    /// By the monotonic clock, since when responses with free space have had no records from this
+    /// offset.
     private var emptiness: (offset: Int64, since: Int64)?
     /// Milliseconds since 1970 at which the source had nothing that the log lacks now.
     private(set) var completeAt: Int64 = 0
-    /// An end that the source had at that time, and that the log has not reached.
+    /// An end offset that the source had at `time`, and that the log has not reached.
     private var target: (end: Int64, time: Int64)?
 
     private var delay: String?
@@ -53,7 +55,8 @@ final class SourceView {
     private var suspected: (kind: MirrorFailure.Kind, logEnd: Int64)?
     private(set) var failure: MirrorFailure?
 
-    /// While the partition is idle: stands for a call of ``livePeers(at:now:logEnd:)`` per response.
+    /// While the partition is idle: replaces a call of ``recordContact(at:now:logEnd:)`` per
+    /// response.
     private var contact: SessionContact?
 
     var isIdle: Bool { contact != nil }
@@ -79,16 +82,17 @@ final class SourceView {
         if fetchedStart >= 0 { start = fetchedStart }
     }
 
-    /// Takes what ListOffsets has said.
+    /// Records the result of ListOffsets.
     func learn(start: Int64, end: Int64) { (self.start, self.end) = (start, end) }
 
-    /// The source has answered a fetch that was sent at `time` as a continuation of the log.
+    /// The source has responded to a fetch that was sent at `time` as a continuation of the log.
     func sawEnd(at time: Int64, now: Int64) { (lastContact, endSeenAt) = (time, now) }
 
-    /// The source has answered a fetch for a comparison.
+    /// The source has responded to a fetch for a comparison.
     func compared(at time: Int64) { (lastContact, delay, backoff) = (time, nil, 0) }
 
-    /// A response had room, but nothing from `offset`; returns whether that has lasted too long.
+    /// Notes a response with free space but no records from `offset`; returns whether that has
+    /// lasted too long.
     func sentNothing(from offset: Int64, at now: Int64) -> Bool {
         if emptiness?.offset != offset || offset >= end { emptiness = (offset, now) }
         guard let since = emptiness?.since, now - since > Self.longestEmptiness else {
@@ -98,7 +102,7 @@ final class SourceView {
         return true
     }
 
-    /// The log has taken what a fetch that was sent at `time` has brought.
+    /// The log has accepted the records of a fetch that was sent at `time`.
     func recordContact(at time: Int64, now: Int64, logEnd: Int64) {
         sawEnd(at: time, now: now)
         (delay, backoff) = (nil, 0)
@@ -115,9 +119,9 @@ final class SourceView {
         delay = "a quota of the source throttles the link for \(milliseconds) ms"
     }
 
-    /// The partition is tried again, the later the more often that has happened in a row.
+    /// Schedules a retry with exponential backoff.
     ///
-    /// What is routine shows as a delay only if it happens again.
+    /// A routine reason shows as a delay only if it recurs.
     func postpone(_ reason: String, isRoutine: Bool = false, at now: Int64) {
         if !isRoutine || backoff > 0 { delay = String(reason.prefix(Self.longestReason)) }
         (resumeAt, emptiness) = (nil, nil)
@@ -128,7 +132,8 @@ final class SourceView {
         )
     }
 
-    /// Damage in transit and outdated metadata pass, so only what is found twice is a failure.
+    /// Damage in transit and outdated metadata are temporary, so only a repeated finding is a
+    /// failure.
     func suspect(_ found: MirrorFailure, logEnd: Int64, at now: Int64) {
         if suspected?.kind == found.kind { failure = found }
         suspected = (found.kind, logEnd)

@@ -26,9 +26,9 @@ final class StartFollower: @unchecked Sendable {
     private var moving: Task<Void, Never>?
     /// By the monotonic clock.
     private var retryAt = Int64.min
-    /// From the last fetch that continued the log.
+    /// The source's offsets in the last fetch that continued the log.
     private var seen: (start: Int64, end: Int64) = (-1, -1)
-    /// No group would need the records below it after a failover; see ``allow(before:)``.
+    /// No group would need the records below this offset after a failover; see ``allow(before:)``.
     private var allowedStart: Int64 = 0
 
     init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
@@ -49,12 +49,12 @@ final class StartFollower: @unchecked Sendable {
         set { lineage.history = newValue }
     }
 
-    /// Takes what a fetch has said that the source answered as a continuation of the log.
+    /// Applies the source's offsets from a fetch response that continued the log.
     func follow(_ sourceStart: Int64, sourceEnd: Int64) {
         guard let checkpoint = writer.checkpoint else { return }
         seen = (sourceStart, sourceEnd)
         defer { lineage.save() }
-        // Below it are only gap batches.
+        // Only gap batches lie below the checkpoint's start.
         _ = try? writer.deleteRecords(before: checkpoint.start)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .logStartNotFollowed { return }
@@ -89,8 +89,9 @@ final class StartFollower: @unchecked Sendable {
 
     /// Lets the start follow a deletion at the source up to `offset`, and returns once it has.
     ///
-    /// Kafka Streams deletes what it has processed. While the outputs are not mirrored, a failover
-    /// must process it again, so only the metadata leader knows when it may go.
+    /// Kafka Streams deletes the input that it has processed. While the outputs are not mirrored, a
+    /// failover must process that input again, so only the metadata leader knows when it may be
+    /// deleted.
     func allow(before offset: Int64) async {
         await finishMove()
         guard offset > allowedStart else { return }
@@ -111,7 +112,7 @@ final class StartFollower: @unchecked Sendable {
     /// A consumer at the gap is then out of range, as at the source, instead of passing it unawares.
     func pass(_ gap: Range<Int64>) throws(RaftError) {
         guard gap.contains(writer.start) else { return }
-        // A deletion would take the hidden records along.
+        // A deletion would also delete the hidden records.
         guard hasHidden, let act = log.hidden.entries.last?.act else {
             try writer.deleteRecords(before: gap.upperBound)
             return
@@ -174,7 +175,7 @@ final class StartFollower: @unchecked Sendable {
             if mayMove(on: shard) { delete(before: limit) }
             return
         }
-        // A deletion would take the hidden records along, so steady retention extends their act.
+        // A deletion would also delete the hidden records, so steady retention extends their act.
         var act = isSteady == true ? latestAct(on: shard) : nil
         if act == nil, isSteady != nil, mayMove(on: shard) {
             act = try? await shard.environment.deletionActs
@@ -207,7 +208,7 @@ final class StartFollower: @unchecked Sendable {
 
     /// Checked again after each wait.
     ///
-    /// During an undo, a new act would hide what is about to return.
+    /// During an undo, a new act would hide the records that are about to return.
     private func mayMove(on shard: PartitionShard) -> Bool {
         let acts = shard.environment.published.read { $0.undo.acts(of: partition.topicID) }
         return writer.leads && writer.checkpoint?.stage == .copying

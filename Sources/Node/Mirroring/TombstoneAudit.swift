@@ -27,7 +27,7 @@ final class TombstoneAudit: @unchecked Sendable {
     }
 
     private static let stepBytes = 1 << 20
-    /// With more, the rest of the log gets a pass of its own.
+    /// With more suspects, the rest of the log gets a pass of its own.
     private static let maxSuspects = 100_000
     private static let attemptsPerStep = 10
     private static let pause = Int64.milliseconds(100)
@@ -143,7 +143,7 @@ final class TombstoneAudit: @unchecked Sendable {
 
     // MARK: The mirror's log
 
-    /// Moves the cursor past the offsets; `missing` are those of them that the source lacks.
+    /// Moves the cursor past `offsets`; `missing` are those among them that the source lacks.
     private func note(_ ours: [RecordBatch], in offsets: Range<Int64>, missing: [Int64]) async {
         cursor = offsets.upperBound
         guard !suspects.isEmpty || !missing.isEmpty else { return }
@@ -155,7 +155,7 @@ final class TombstoneAudit: @unchecked Sendable {
         }
     }
 
-    /// Without markers and aborted records.
+    /// Returns the keyed records, without markers and aborted records.
     private func keyed(_ batches: [RecordBatch]) async -> [Keyed] {
         let aborted = mirror.partition.log.producers.transactions.aborted
         let visible = batches.filter { batch in
