@@ -248,8 +248,8 @@ import Testing
     @Test func `a timer fires while a loop spins for a response that does not come`() async {
         let loop = RealEventLoop(index: 10, clock: Machine.platform.clock)
         let other = Machine.otherLoop
-        // The alarm rings when a millisecond is full; in some of the rounds the last ping is before
-        // that by less than a loop stays awake.
+        // The timer fires at a full millisecond. In some rounds the last ping precedes that by less
+        // than the time for which a loop spins.
         for step: Int64 in 0..<200 {
             await withCheckedContinuation { continuation in
                 loop.execute {

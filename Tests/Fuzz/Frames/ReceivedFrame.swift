@@ -33,7 +33,7 @@ enum ReceivedFrame {
     }
 }
 
-/// What callers and answers say first.
+/// Checks the first message of each side of a connection: the hello and its response.
 enum ReceivedGreeting {
     static func check(_ bytes: ByteSlice) {
         if let hello = try? Hello.read(bytes) {

@@ -7,8 +7,8 @@ import KafkaProtocol
 
 /// A coordinator under requests of the input's choice.
 ///
-/// Whatever comes, every request is answered exactly once, every answer can be encoded in the
-/// version that was asked in, and a coordinator that reads the log has the same records.
+/// For any input, every request gets exactly one response, every response can be encoded in the
+/// request's version, and a coordinator that replays the log has the same records.
 final class CoordinatorRun {
     typealias Encoder = (GroupReply) throws -> Void
 
@@ -427,7 +427,7 @@ enum Encoded {
     }
 }
 
-/// The one time there is in a coordinator's life.
+/// The only clock that a coordinator sees during a run.
 private final class WallClock {
     var now: Int64 = 0
 }

@@ -1,6 +1,6 @@
 import FuzzDriver
 
-/// Lives of groups: what `CoordinatorRun` reads, step by step.
+/// Group scenarios, which `CoordinatorRun` reads step by step.
 enum GroupSeeds {
     static func all() -> [FuzzProgram.Seed] {
         let join: [UInt8] = [0, 2, 0, 0, 10, 0, 100, 0]

@@ -26,7 +26,7 @@ struct FoundRecord: Equatable, Sendable {
     }
 }
 
-/// A log from its opening to its end, on a machine that moves when it is told to.
+/// A log from its opening to its end, on a machine that the test advances step by step.
 final class LogRun {
     let machine = ManualMachine()
     let log: GroupCommitWAL

@@ -2,9 +2,10 @@ import FuzzDriver
 import JSONParsing
 import SchemaRegistry
 
-/// Plays lines of `METHOD\tPATH?FLAG?NAME=VALUE\tBODY`, and of `RECORD\tKEY\tVALUE` for an adopted log.
+/// Plays lines of `METHOD\tPATH?FLAG?NAME=VALUE\tBODY`, and of `RECORD\tKEY\tVALUE` for an adopted
+/// log.
 ///
-/// Nothing may trap, and a node that replays the log must answer like the one that wrote it.
+/// Nothing may trap, and a node that replays the log must respond like the one that wrote it.
 enum RegistryChecks {
     private static let access = RegistryAccess { _ in true }
 

@@ -161,8 +161,8 @@ import Testing
         cluster.run(
             .registerBroker(Cluster.broker(3, disk: 1), clusterID: Cluster.clusterID)
         )
-        // Its disk is gone, and it is a voter still: it must not begin as one that has promised
-        // nothing, nor when it is to stay after all.
+        // The replica's disk is gone, but it is still a voter. It must not begin as a replica that
+        // has never voted or acknowledged, even if the reassignment is cancelled.
         #expect(cluster.partition("t")?.beginning(on: 3) == nil)
         #expect(reassign(nil) == ErrorCode.none)
         #expect(cluster.partition("t")?.assignment.renewing == [3])
@@ -337,7 +337,7 @@ import Testing
                 cluster.run(.reportMembers([delayed[place]]))
                 if generator.below(2) == 0 { delayed.remove(at: place) }
             }
-            // Who is no replica any more has promised nothing beyond what a joiner is told.
+            // A former replica has not voted beyond the index that an added replica is given.
             let assignment = try #require(cluster.partition("t")?.assignment)
             for (id, last) in lastVoted where !assignment.replicas.contains(id) {
                 #expect(assignment.settledIndex >= last)

@@ -4,8 +4,8 @@ import KafkaMessages
 
 /// Decodes messages that another implementation encoded, and encodes them again.
 ///
-/// Each line of standard input is `<message> <version> <hexadecimal bytes>`; the answer is a line of
-/// hexadecimal bytes, or `error:` and what is wrong.
+/// Each line of standard input is `<message> <version> <hexadecimal bytes>`; the output is a line
+/// of hexadecimal bytes, or `error:` and what is wrong.
 @main
 enum CodecProbe {
     private struct Refusal: Error, CustomStringConvertible {

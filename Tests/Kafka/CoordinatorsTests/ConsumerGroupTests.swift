@@ -11,7 +11,7 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
 @Suite struct ConsumerGroupTests {
     private let coordinator = Coordinator.withTopic()
 
-    /// Member a is told to revoke two of four partitions for b; returns the two that it keeps.
+    /// Makes member a revoke two of four partitions for b; returns the two that a keeps.
     private func startRevocation() throws -> NamedPartitions {
         try coordinator.ask(.join("a"))
         try coordinator.ask(.join("b"))

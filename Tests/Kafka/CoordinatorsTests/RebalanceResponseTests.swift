@@ -5,7 +5,7 @@ import KafkaProtocol
 import ServerDefaults
 import Testing
 
-/// What clients are answered while a group rebalances.
+/// The responses that clients get while a group rebalances.
 @Suite struct RebalanceResponseTests {
     @Test func `members are described with their assignment until a generation is abandoned`()
         throws

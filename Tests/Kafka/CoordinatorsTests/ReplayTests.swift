@@ -22,7 +22,7 @@ private final class RandomRun {
     private var members: [Known] = []
     private var joins: [(token: ReplyToken, newMember: JoiningMember)] = []
     private var syncs: [(token: ReplyToken, generation: Int32)] = []
-    /// What every member of a generation is told must agree.
+    /// The leader and protocol of each generation, which must be the same for all its members.
     private var reported: [String: (leader: String, protocolName: String?)] = [:]
     private var responded = 0
     private(set) var synced = 0
@@ -161,7 +161,7 @@ private final class RandomRun {
         syncs.removeAll { !coordinator.isWaiting($0.token) }
     }
 
-    /// Members of one generation are told the same protocol.
+    /// Members of one generation get the same protocol.
     private func expectAgreement(_ response: JoinGroupResponse, _ group: String) {
         // Generations count anew once a group is deleted; the protocol then may differ.
         let key = "\(group)/\(response.generationId)/\(response.leader)"
@@ -204,7 +204,7 @@ private final class RandomRun {
         }
     }
 
-    /// With time and a working log everybody gets an answer, and members that are silent go.
+    /// With time and a working log, every request gets a response and unresponsive members expire.
     func end() throws {
         for _ in 0..<10 {
             coordinator.commit()

@@ -6,7 +6,7 @@ struct ProtobufRiskTests {
         try Schema(.protobuf, text: "syntax = \"\(syntax)\"; message M { \(body) }")
     }
 
-    /// The writer's fields, the reader's, and the problems.
+    /// The writer's fields, the reader's, and the incompatibilities.
     @Test(
         arguments: [
             (

@@ -158,7 +158,7 @@ struct ProtobufSchemaTests {
 }
 
 struct ProtobufCompatibilityTests {
-    /// The body of the writer's message, of the reader's, and the problem.
+    /// The body of the writer's message, of the reader's, and the incompatibility.
     @Test(
         arguments: [
             ("int32 a = 1;", "uint64 renamed = 1; string b = 2;", nil),

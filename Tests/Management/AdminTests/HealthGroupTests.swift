@@ -4,7 +4,7 @@ import Testing
 
 @testable import Admin
 
-/// One cause is one problem, with its consequences beneath it.
+/// One cause is one issue, with its consequences beneath it.
 @Suite struct HealthGroupTests {
     private typealias Issue = ClusterHealth.Issue
 

@@ -3,7 +3,7 @@ import Synchronization
 
 @testable import Admin
 
-/// A node that answers what a test tells it to.
+/// A node whose responses the test sets.
 final class ScriptedView: AdminView, Sendable {
     private struct State {
         var reasonToRestart: String?
@@ -42,7 +42,7 @@ final class ScriptedView: AdminView, Sendable {
     /// The last transfer that was asked for.
     var asked: String? { state.withLock { $0.asked } }
 
-    /// From now on `members` does not answer until ``release()``.
+    /// Makes `members` wait until ``release()``.
     func stall() { state.withLock { $0.stalls = true } }
 
     func release() {

@@ -41,7 +41,7 @@ private func configuration(
     return configuration
 }
 
-/// The problems, or none when it was accepted.
+/// The configuration errors, or none if the arguments were accepted.
 private func errors(
     _ arguments: String...,
     environment: [String: String] = [:],

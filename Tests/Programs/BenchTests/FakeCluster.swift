@@ -18,7 +18,7 @@ extension BenchSettings {
     }
 }
 
-/// Three brokers in a simulation that share their logs in memory, and fail as a test tells them.
+/// Three brokers in a simulation that share their logs in memory, and fail as a test directs.
 ///
 /// Like Kafka, only the controller changes topics, and only a partition's leader serves it.
 final class FakeCluster: @unchecked Sendable {

@@ -2,7 +2,7 @@ import Synchronization
 
 @testable import chronik
 
-/// Keeps what is written; with an answer, it is a terminal of 40 columns.
+/// Records the output; given a reply, it is an interactive terminal of 40 columns.
 final class RecordingTerminal: Terminal {
     private let reply: String?
     private let written = Mutex<[OutputStream: [UInt8]]>([:])

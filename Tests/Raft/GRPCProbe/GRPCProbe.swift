@@ -7,8 +7,8 @@ import RaftRuntime
 ///
 /// `grpc-probe [--adopt]` prints the port it listens on and serves until its input ends. With
 /// `--adopt` it accepts connections itself and hands them over, as a node does on its Raft port.
-/// `grpc-probe codec` answers each line `<message> <hexadecimal bytes>` by the bytes encoded again, or
-/// by `error`. `grpc-probe bench` measures.
+/// For each line `<message> <hexadecimal bytes>`, `grpc-probe codec` prints the bytes encoded
+/// again, or `error`. `grpc-probe bench` measures.
 @main
 enum GRPCProbe {
     static let groups = [

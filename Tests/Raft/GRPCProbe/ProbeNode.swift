@@ -155,7 +155,7 @@ package final class ProbeNode: @unchecked Sendable {
         dispatcher.follow(peers.keys.map { ReplicaID($0) })
     }
 
-    /// Ends what has threads; the loop lives on.
+    /// Stops the parts that have threads; the loop keeps running.
     package func stop() {
         dispatcher.stopHeartbeats()
         server.stop()

@@ -7,9 +7,9 @@ import Synchronization
 
 /// Frames between two nodes in one process over loopback, by gRPC.
 ///
-/// Prints, for payloads of 100 bytes and 64 KiB: the time of a frame there and its answer back, one
-/// at a time; frames and bytes a second, a hundred under way; and what of it one call costs; then
-/// threads and memory before gRPC is started and with it.
+/// Prints, for payloads of 100 bytes and 64 KiB: the round-trip time of a frame, one at a time;
+/// frames and bytes per second, with a hundred in flight; and the cost of one call. Then it prints
+/// threads and memory before and after gRPC is started.
 enum WireBenchmark {
     static func run() async throws {
         let before = usage()

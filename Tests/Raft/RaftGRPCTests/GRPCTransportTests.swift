@@ -289,7 +289,7 @@ import Testing
         request.header = CallHeader(clusterID: ProbeNode.cluster, from: 2)
         request.route = GroupRoute(group: 7)
         request.term = 5
-        // A vote the replica will not answer: it has a leader.
+        // A vote request that the replica ignores, because it has a leader.
         var append = AppendEntriesRequest()
         append.header = request.header
         append.groups = [
@@ -350,7 +350,7 @@ private func flat(_ frames: [PeerFrame]) -> [PeerFrame] {
     }
 }
 
-/// Remembers what it was told.
+/// Records what the transport delivers.
 private final class FrameLog: RaftTransportDelegate {
     private let frames = Mutex<[PeerFrame]>([])
     private let lost = Mutex<[ReplicaID]>([])

@@ -51,7 +51,7 @@ final class RaftServiceClient: Sendable {
         try await call(.forwardWrite, request, within: nanoseconds)
     }
 
-    /// Sends a snapshot, piece by piece, and tells how far the follower has it.
+    /// Sends a snapshot, piece by piece, and returns how much of it the follower has.
     ///
     /// `next` gives the next piece, and `nil` after the last. The follower may have less than was
     /// sent, or want no more.

@@ -90,7 +90,7 @@ import Testing
         }
         late.powerOn()
         _ = simulation.run(for: .seconds(30))
-        // Who wants an image meanwhile is told why there is none.
+        // A caller that asks for a snapshot meanwhile gets the reason why there is none.
         #expect(
             try ask(late) { group in
                 do throws(RaftError) {

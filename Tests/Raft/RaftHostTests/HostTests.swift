@@ -44,7 +44,7 @@ import Testing
         try await again.close()
     }
 
-    /// Waits where the log has no room.
+    /// Retries while the log has no free space.
     private func write(_ count: Int, to group: RaftGroup<MemoryStateMachine>) async throws {
         let value = String(repeating: "v", count: 4 << 10)
         try await Folder.onLoop {
@@ -112,7 +112,7 @@ import Testing
         #expect(refused)
         let two = try await again.openGroup(2) { MemoryStateMachine() }
         #expect(try await two.read { $0.values } == ["a": "2"])
-        // With nothing held back there is room again.
+        // With nothing held back, the log has free space again.
         while true {
             do throws(RaftError) {
                 _ = try await one.propose(.set("b", "again"))
@@ -141,8 +141,9 @@ import Testing
         }
         try await host.close()
 
-        // Room is asked for once, with the second file. The one group that is slow has it wait on
-        // its own loop; what fills the log, and what is opened, are on the other.
+        // The log asks for space once, at its second file. The one slow group delays that request
+        // on its own loop; the group that fills the log and the one that is opened are on the other
+        // loop.
         let again = try await RaftHost.open(configuration, on: Folder.threads)
         let (begun, mayGoOn) = (AsyncStream<Void>.makeStream(), DispatchSemaphore(value: 0))
         _ = try await again.openGroup(1) {
@@ -410,7 +411,7 @@ import Testing
     }
 }
 
-/// Takes its time for an image: until it is told to go on.
+/// Blocks in a snapshot until the test lets it go on.
 private final class SlowImage: StateMachine {
     private let machine = MemoryStateMachine()
     private let begun: () -> Void

@@ -41,7 +41,7 @@ final class Nodes {
         try #require(groups[id])
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     private func open(_ id: ReplicaID) async throws -> RaftHost {
         let network = FramedNetwork(listen: "127.0.0.1:0")

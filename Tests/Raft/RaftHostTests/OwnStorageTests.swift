@@ -31,7 +31,7 @@ import Testing
         try await host.openGroup(id, storage: JournalStorage(journal)) { MemoryStateMachine() }
     }
 
-    /// A first life that leaves `a = 1` in the journal.
+    /// Runs a first incarnation that leaves `a = 1` in the journal.
     private func writeAndClose(compacts: Bool = false) async throws {
         let host = try await openHost()
         let group = try await create(on: host)

@@ -50,7 +50,7 @@ import Testing
 
 /// What state machines get wrong.
 enum Flaw: CaseIterable, Sendable {
-    /// Answers depend on something that is not in the entry.
+    /// Results depend on something that is not in the entry.
     case respondsAtRandom
     case statesByChance
     case forgetsInSnapshot

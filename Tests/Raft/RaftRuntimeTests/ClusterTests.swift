@@ -59,7 +59,7 @@ import Testing
             leader.propose(1, "\(number)", "") { if case .success = $0 { done += 1 } }
             cluster.run(100) { done > number }
         }
-        // An append and its answer for each of two followers, and hardly anything else; or twice
+        // An append and its response for each of two followers, and hardly anything else; or twice
         // as much.
         let expected = (delay == 0 ? 8 : 4) * count
         #expect((expected - 80...expected + 80).contains(cluster.wire.groupMessages))
@@ -164,7 +164,7 @@ import Testing
         if case .success = response { Issue.record("acknowledged without a sync") }
         let start = cluster.simulation.clock.now
         #expect(cluster.run(1_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
-        // Its successor was told, and waits for no timeout.
+        // The successor was notified, and waits for no timeout.
         #expect(cluster.simulation.clock.now - start < .milliseconds(200))
         #expect(leader.failures.keys.sorted() == [1, 2] && leader.isSilenced)
         #expect(cluster.run(2_000) { cluster.readyLeader(2).map { $0 !== leader } ?? false })
@@ -296,7 +296,7 @@ import Testing
         let (cluster, _, away) = try Self.sending()
         away.cutPower()
         try away.start()
-        // The content takes a second; a leader that hears nothing tries for ten.
+        // The content takes a second; a leader that gets no response tries for ten.
         #expect(cluster.run(3_000) { away.values().count == 10 })
         #expect(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
     }
@@ -330,7 +330,7 @@ import Testing
         #expect(new.values().count == 20)
     }
 
-    /// What it promised then it has broken if it forgets and loses the snapshot.
+    /// A replica that forgets this and loses the snapshot breaks its earlier acknowledgements.
     @Test func `a replica remembers how far it once was until a snapshot is taken over`() throws {
         let cluster = try Cluster()
         try cluster.createGroup()

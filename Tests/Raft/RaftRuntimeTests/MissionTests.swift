@@ -135,7 +135,7 @@ import Testing
     @Test func tick() throws {
         let cluster = try Cluster()
         try cluster.createGroup()
-        // Nobody was told to campaign: time alone makes a leader.
+        // No replica was asked to campaign: the election timeout alone makes a leader.
         let leader = try cluster.leader(within: 2_000)
         #expect(leader.replica()?.info.term.rawValue ?? 0 >= 2)
         let replicas = try Replicas()

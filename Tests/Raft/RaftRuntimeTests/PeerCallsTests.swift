@@ -47,7 +47,7 @@ import Testing
         return asked
     }
 
-    /// Answers with the operation, who asked and the question.
+    /// Responds with the operation, the caller's id and the request's payload.
     private static func serve(_ node: SimulatedNode, _ seen: Seen = Seen()) {
         node.calls?.serve { peer, call in
             seen.calls.append(call)

@@ -11,7 +11,7 @@ import Testing
 @Suite(.timeLimit(.minutes(10))) struct QuiescenceTests {
     private static let groups: ClosedRange<UInt64> = 1...8
 
-    /// A cluster of several groups that have fallen silent, all led by one node.
+    /// A cluster of several quiesced groups, all led by one node.
     private func quiescedCluster(seed: UInt64 = 1) throws -> (Cluster, SimulatedNode) {
         let cluster = try Cluster(seed: seed)
         for group in Self.groups {
@@ -71,7 +71,7 @@ import Testing
         cluster.run(1_000)
         cluster.wire.resetCounts()
         cluster.run(5_000)
-        // 100 ticks, two followers, a heartbeat and its answer.
+        // 100 ticks, two followers, a heartbeat and its response.
         let frames = try #require(cluster.wire.frames[.messages])
         #expect(cluster.wire.groupMessages > 95 * 4 * Self.groups.count)
         #expect(frames < 110 * 4)
@@ -189,7 +189,7 @@ import Testing
     @Test func `a quiesced leader that can send but not receive stops leading`() throws {
         let (cluster, leader) = try quiescedCluster()
         for node in cluster.nodes where node !== leader { cluster.wire.cut(leader.id, node.id) }
-        // They hear nothing of it, and it hears them well.
+        // The followers receive nothing from the leader, but the leader receives from them.
         expectLeaders(cluster, within: 1_500) { $0 !== leader }
         cluster.wire.heal()
         #expect(cluster.run(5_000) { Self.groups.allSatisfy { cluster.isWhole($0) } })
@@ -245,7 +245,7 @@ import Testing
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        // No beats of the leader arrive, its messages do.
+        // No node heartbeats of the leader arrive, but its messages do.
         for node in cluster.nodes { node.dispatcher?.follow([]) }
         cluster.run(100)
         for node in cluster.followers() {

@@ -2,7 +2,7 @@ import Testing
 
 @testable import Raft
 
-/// Whatever the network brings, a node neither traps nor breaks a promise.
+/// Whatever the network brings, a node neither traps nor breaks a guarantee.
 @Suite struct HostileMessageTests {
     private struct Source {
         var generator: SeededGenerator

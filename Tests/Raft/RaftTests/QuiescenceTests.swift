@@ -2,7 +2,7 @@ import Testing
 
 @testable import Raft
 
-/// Idle groups fall silent, and wake up when they must.
+/// Idle groups quiesce, and wake up when they must.
 @Suite struct QuiescenceTests {
     private func quiesced(dead: [Int] = []) throws -> SimulatedCluster {
         let cluster = try SimulatedCluster(voters: 3)

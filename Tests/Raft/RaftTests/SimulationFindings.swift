@@ -24,7 +24,7 @@ import Testing
         cluster[2].disk.lose(from: LogIndex(3))
         try cluster[2].start(abstainUntil: LogIndex(5))
         cluster.invariants.forget(cluster[2])
-        // The first it hears of a term is an append that does not match.
+        // The node first learns of a term from an append that does not match.
         let term = cluster.node(1).term
         let append = Message.Append(
             previousIndex: LogIndex(4),
@@ -110,7 +110,7 @@ import Testing
     @Test func `reads are served once their leader is the only voter left`() throws {
         let cluster = try plain(2)
         cluster.elect(1)
-        // 2 agrees to its own removal, and is not heard from any more.
+        // 2 agrees to its own removal, and then stops responding.
         cluster.propose(ConfigurationChange([.init(.removeReplica, ReplicaID(2))]), at: 1)
         cluster.persist(1)
         while let place = cluster.network.firstIndex(where: { $0.to == ReplicaID(2) }) {
@@ -265,7 +265,7 @@ import Testing
         cluster.run(ticks: 12)
         cluster.elect(1)
         cluster.run(ticks: 2)
-        // 2 has just answered a heartbeat; it restarts, and 1 is cut off.
+        // 2 has just responded to a heartbeat; it restarts, and 1 is cut off.
         cluster.crash(2)
         try cluster.restart(2)
         cluster.isolate(1)
@@ -299,8 +299,8 @@ import Testing
         // It counts on three entries of 2, which has lost one of them: it looks again, once.
         #expect(hear(.appendResponse(Message.AppendResponse(index: LogIndex(3)))) >= 0)
         #expect(hear(.lostEntries(last: LogIndex(2))) == 1)
-        // It counts on none now. Were it to look again with every answer, each of which brings
-        // two more, the messages would double without end.
+        // The leader counts on no entries here. If it probed again with every response, each of
+        // which brings two more, the messages would double without end.
         #expect(hear(.lostEntries(last: LogIndex(2))) == 0)
         #expect(cluster.invariants.violations == [])
     }
@@ -382,8 +382,8 @@ import Testing
     }
 
     @Test func `a candidate of an earlier term hears of the term it has missed`() throws {
-        // 2 still goes by voters without 4: it campaigns in vain, and 4 hears nothing of that. But
-        // 4 needs its vote, and always asks for it in a term that has passed.
+        // 2 still uses a voter set without 4: it campaigns in vain, and 4 receives none of that.
+        // But 4 needs its vote, and always asks for it in a term that has passed.
         func start(_ id: UInt64, voters: [UInt64], term: UInt64, last: UInt64) throws -> RaftNode {
             let log = MemoryLog()
             for index in 1...last {

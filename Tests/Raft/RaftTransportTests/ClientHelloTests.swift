@@ -5,9 +5,9 @@ import Testing
 
 @testable import RaftTransport
 
-/// What can be told from the first record of a TLS connection.
+/// What the first record of a TLS connection reveals.
 @Suite struct ClientHelloTests {
-    /// A hello as clients send it, with these protocols; none when they are not told.
+    /// A hello as clients send it, with these protocols; nil omits the ALPN extension.
     static func hello(_ protocols: [String]?, session: Int = 32) -> [UInt8] {
         func counted(_ bytes: [UInt8]) -> [UInt8] {
             [UInt8(bytes.count >> 8), UInt8(bytes.count & 0xff)] + bytes

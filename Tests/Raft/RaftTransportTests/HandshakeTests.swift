@@ -8,7 +8,7 @@ import Testing
 @testable import RaftTransport
 
 extension Simulations {
-    /// Who is let in, and what those are told who are not.
+    /// Which callers are accepted, and which refusal the others get.
     @Suite struct `The handshake` {
         static let refusals: [(Hello, HandshakeRefusal.Reason)] = [
             (RawCaller.hello(cluster: "other"), .wrongCluster),

@@ -129,7 +129,7 @@ extension Simulations {
                 let (first, _) = try await RawCaller.call(Wire.address(2), on: loop)
                 try await first.write(ByteRope(ByteSlice(RawCaller.bytes(Numbered.frame(1)))))
                 let (second, _) = try await RawCaller.call(Wire.address(2), on: loop)
-                // The first is closed before the second is answered.
+                // The first is closed before the second gets its response.
                 await RawCaller.waitForEnd(of: first)
                 try await second.write(ByteRope(ByteSlice(RawCaller.bytes(Numbered.frame(2)))))
                 second.close()

@@ -50,7 +50,7 @@ import Testing
             }
         }
         #expect(waited >= .milliseconds(300) && two.received == received + 1)
-        // The connection is as good as before, and what comes too late is nobody's answer.
+        // The connection still works, and a late response is dropped.
         two.isUnresponsive = false
         #expect(try await one.ask(two, ByteSlice("again")) == ByteSlice("again"))
         for node in [one, two] { await node.transport.stop() }
@@ -64,7 +64,7 @@ private final class Asking: RaftTransportDelegate {
     private let bound = Mutex(SocketAddress(host: "", port: 0))
     private let silence = Mutex((isKept: false, received: 0))
 
-    /// Whether calls are heard and left alone.
+    /// Whether calls are received but get no response.
     var isUnresponsive: Bool {
         get { silence.withLock { $0.isKept } }
         set { silence.withLock { $0.isKept = newValue } }

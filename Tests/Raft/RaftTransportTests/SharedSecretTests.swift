@@ -162,7 +162,7 @@ extension Simulations {
             return ByteSlice(prefix + challenge.array + hello(from: from, to: to).bytes.array)
         }
 
-        /// Calls node 2 as node 1, and answers its challenge with what `prove` makes of it.
+        /// Calls node 2 as node 1, and responds to its challenge with what `prove` makes of it.
         private static func isAccepted(
             on loop: EventLoop,
             _ prove: (ByteSlice) -> ByteSlice

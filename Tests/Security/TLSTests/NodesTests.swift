@@ -20,7 +20,7 @@ import Testing
         }
         let addresses = Dictionary(uniqueKeysWithValues: nodes.map { ($0.id, $0.address) })
         for node in nodes { node.transport.setPeers(addresses) }
-        // What is sent before a connection is there may be dropped: say it until it is heard.
+        // A frame sent before the connection exists may be dropped, so repeat it until it arrives.
         while !nodes.allSatisfy({ $0.received.count == 2 }) {
             for from in nodes {
                 for to in nodes where to !== from {
@@ -120,7 +120,7 @@ import Testing
     }
 }
 
-/// A transport over TLS on loopback, and who it heard.
+/// A transport over TLS on loopback, and the peers that it received frames from.
 final class SecureNode: Sendable {
     static let heartbeat = PeerFrame.heartbeat(
         NodeHeartbeat(sequence: 1, acknowledged: 0, incarnation: 1)

@@ -75,7 +75,7 @@ struct Pair: Sendable {
 
     var called: Result<Socket, any Error> { get async { await accepting.value } }
 
-    /// Why the called end refuses the caller, which hears of it and leaves.
+    /// Why the called end refuses the caller, which receives the refusal and leaves.
     var refusal: TLSError? {
         get async {
             let accepting = accepting

@@ -76,7 +76,7 @@ import Testing
         try await meet(wrap: { Gate($0, gate) }) { caller, called, _ in
             let asking = try #require(called as? TLSSocket)
             gate.close()
-            // Each asks for an answer, and together for more than there is room for.
+            // Each key update asks for a response, and together the responses exceed the buffer.
             for _ in 0..<400 {
                 #expect(SSL_key_update(asking.ssl, SSL_KEY_UPDATE_REQUESTED) == 1)
                 try await called.say("k")

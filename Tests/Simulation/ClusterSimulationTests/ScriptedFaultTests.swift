@@ -11,7 +11,7 @@ import Testing
 ///
 /// Clients work all the while, and each run ends with the checks of any other.
 extension ClusterSimulationTests {
-    /// The `faults` are not injected: they tell the run what its topics must survive.
+    /// The `faults` are not injected: they declare what the run's topics must survive.
     func play(
         seed: UInt64,
         faults: ClusterFaults,
@@ -19,7 +19,7 @@ extension ClusterSimulationTests {
     ) -> ClusterOutcome {
         let plan = ClusterPlan(seed: seed, faults: faults)
         let outcome = ClusterRun.play(plan, narrate: nil) { world, injector in
-            // In a history without a fault, even acks=1 promises an offset.
+            // In a history without a fault, even acks=1 guarantees an offset.
             if !faults.isEmpty { world.record(.fault("a script of \(faults)")) }
             script(world, injector)
         }

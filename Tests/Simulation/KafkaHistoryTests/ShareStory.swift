@@ -88,7 +88,7 @@ struct ShareStory {
 
     mutating func loseFetch() { history.lostFetches[Story.place, default: []].append(now) }
 
-    /// Accepts these records one by one, and hears that the group has settled all.
+    /// Accepts these records one by one, and records that the group has settled all.
     mutating func end(accepting offsets: Int64...) {
         for offset in offsets {
             deliver(offset)

@@ -3,9 +3,9 @@ import Testing
 
 /// The program `chronik-sim` of this build.
 enum ChronikSim {
-    /// Runs it in a process of its own, and takes the lines it prints; it must end well.
+    /// Runs it in a process of its own, and returns the lines it prints; it must succeed.
     ///
-    /// Swift's sets and dictionaries order themselves anew in every process, unless told not to.
+    /// By default, Swift's sets and dictionaries have a different order in every process.
     static func said(
         by arguments: [String],
         hashesAlike: Bool = false

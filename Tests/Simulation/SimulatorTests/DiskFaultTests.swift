@@ -28,7 +28,7 @@ extension Simulations {
             return world.run(for: .seconds(45)) { world.responses[.kafkaStorageError] ?? 0 > 0 }
         }
 
-        /// Everything that was promised is there, now and after a power cut; what is sent arrives.
+        /// Everything acknowledged is there, before and after a power cut, and new records arrive.
         private static func check(_ world: World, _ seed: UInt64) {
             #expect(world.audit(), "seed \(seed)")
             world.end(.powerCut)

@@ -4,7 +4,7 @@ import Simulator
 import Testing
 
 extension Simulations {
-    /// The whole broker loses its power at random points, and nothing it promised.
+    /// The whole broker loses its power at random points, but nothing that it acknowledged.
     ///
     /// `CHRONIK_POWER_CUTS` sets how often; `CHRONIK_SEED` runs the one world of that seed.
     @Suite struct PowerCutTests {

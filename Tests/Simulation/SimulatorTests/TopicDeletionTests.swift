@@ -66,7 +66,8 @@ extension Simulations {
             _ attempt: @escaping @Sendable (WireConnection) async -> Bool
         ) -> Bool {
             let isDone = Flag()
-            // Whoever still tries when the power comes back would act in the next life.
+            // A task that still retries when the power comes back would act on the next
+            // incarnation.
             let isPast = Flag()
             defer { isPast.isSet = true }
             let loop = world.clients.loops[0]

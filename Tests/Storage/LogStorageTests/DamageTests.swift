@@ -5,7 +5,7 @@ import Testing
 
 @testable import LogStorage
 
-/// Files that somebody changed: they are told, and nothing wrong is served for right.
+/// Changed files are detected, and no wrong data is served.
 @Suite struct DamageTests {
     private func flushed(_ count: Int = 40) throws -> LogFixture {
         var configuration = LogConfiguration(segmentBytes: 3_000)

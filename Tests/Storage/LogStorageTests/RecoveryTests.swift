@@ -121,7 +121,7 @@ import Testing
             let kept = fixture.batches
             try fixture.reopen(LogFixture.realFiles)
             let end = fixture.log.logEndOffset.rawValue
-            // The checkpoint may be in place already when its flush is not told so.
+            // The checkpoint may already be in place when its flush does not report success.
             #expect(isDone ? end == 26 : end == 6 || end == 26, "after \(place) operations")
             try fixture.checkAll()
             for batch in kept[Int(end)...] { fixture.append(batch) }

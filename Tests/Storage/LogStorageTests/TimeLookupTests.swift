@@ -17,7 +17,7 @@ import Testing
         return nil
     }
 
-    /// The answer by looking at every record.
+    /// The expected result, found by looking at every record.
     private func expected(_ fixture: LogFixture, _ timestamp: Int64) throws -> TimeLookup.Found? {
         for batch in fixture.batches {
             for record in try batch.records()

@@ -113,7 +113,7 @@ import Testing
         #expect(harness.found == expected, note)
         let kept = Set(expected)
         let missing = image.records.filter { !kept.contains($0) }
-        // Of a tail that is gone altogether nothing tells, but for a clean shutdown.
+        // A tail that is gone altogether can be detected only after a clean shutdown.
         let isCut =
             Array(image.records.suffix(missing.count)) == missing && !image.isClean
             && kind != "truncation"
@@ -122,12 +122,12 @@ import Testing
         if let last = harness.damage.last?.damage, let worst = harness.damage.first {
             let term = missing.map { TestRecord.record($0).term }.max() ?? 0
             #expect(last.highestTerm >= term, note)
-            // Told before anything that was written later than what is missing.
+            // The damage is reported before any record that was written after the missing ones.
             if let first = missing.first, let place = image.records.firstIndex(of: first) {
                 #expect(worst.found <= image.records[..<place].count, note)
             }
         }
-        // It goes on behind, and the damage is still told.
+        // The log continues behind the damage, which is still reported.
         let wasDamaged = !harness.damage.isEmpty
         for _ in 0..<3 { harness.write(2) }
         let all = harness.submitted

@@ -76,7 +76,7 @@ import Testing
         #expect(harness.acknowledged == 50)
     }
 
-    /// Producers that wait for each answer and come back after a time of their own.
+    /// Producers that wait for each acknowledgement and send again after a random pause.
     private final class Producers: @unchecked Sendable {
         // Unchecked: a test runs on one thread.
         private let harness: LogHarness
@@ -92,7 +92,7 @@ import Testing
 
         var nextArrival: Int64 { due.min() ?? .max }
 
-        /// Sends the requests that are due and sets those off again that were answered.
+        /// Sends the requests that are due, and schedules the producers that were acknowledged.
         func arrive() {
             let now = harness.machine.clock.now
             let responded = inFlight - (harness.submitted.count - harness.acknowledged)

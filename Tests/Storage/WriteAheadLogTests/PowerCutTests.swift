@@ -15,7 +15,7 @@ import Testing
 
     @Test(arguments: 0..<seeds)
     func `a power cut at any operation loses nothing acknowledged`(_ seed: Int) throws {
-        // One power cut at each of the first operations of a life, and then wherever.
+        // One power cut at each of the first operations of an incarnation, and then at random.
         for cut in 1...90 {
             try Self.runIncarnations(seed: UInt64(seed) << 16 | UInt64(cut), firstCut: cut)
         }

@@ -76,7 +76,7 @@ import Testing
         workers.1.stop()
     }
 
-    /// Writes one request after the other and reads each back; returns how many were answered.
+    /// Writes one request after the other and reads each back; returns how many succeeded.
     private static func produce(
         _ log: GroupCommitWAL,
         _ producer: Int,

@@ -56,7 +56,7 @@ import Testing
         #expect(harness.close() != nil)
         #expect(harness.files.operations == writes)
         #expect(!harness.files.exists("/wal/clean-shutdown"))
-        // What was acknowledged is there; the next life writes the last batch anew.
+        // What was acknowledged is there; the next incarnation writes the last batch anew.
         try harness.open()
         #expect(Array(harness.found.prefix(3)) == [0, 1, 2])
         harness.write(1)

@@ -2,7 +2,8 @@ import Foundation
 import Raft
 import RaftRuntime
 
-/// A durable log for small groups: it lives in memory, and each sync replaces one file with all of it.
+/// A durable log for small groups: it is kept in memory, and each sync replaces one file with all
+/// of it.
 public final class FileLogStorage: DurableRaftLogStorage {
     public let folder: URL
     private let log = MemoryLogStorage(membership: Membership())

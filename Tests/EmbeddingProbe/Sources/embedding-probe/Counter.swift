@@ -2,7 +2,7 @@ import Bytes
 import Raft
 import RaftRuntime
 
-/// A number that commands add to; each answer is the new sum.
+/// A number that commands add to; each result is the new sum.
 final class Counter: StateMachine {
     private(set) var lastApplied = LogIndex.zero
     private(set) var sum = 0

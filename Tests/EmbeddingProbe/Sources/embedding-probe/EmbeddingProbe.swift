@@ -73,7 +73,7 @@ struct EmbeddingProbe {
         print("a group of three: 55 on each")
     }
 
-    /// Two lives of three nodes, whose logs are files of this package's own.
+    /// Runs two incarnations of three nodes, whose logs use this package's own file storage.
     private static func onOwnStorage(in folder: String) async throws {
         let voters = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
         for incarnation in 1...2 {
@@ -123,7 +123,7 @@ struct EmbeddingProbe {
     }
 
     private static func expect(_ sum: Int, in group: RaftGroup<Counter>) async throws {
-        // Until it has heard of a leader there is nobody to confirm a read.
+        // Until the replica knows a leader, nobody can confirm a read.
         _ = try await group.leader()
         let found = try await group.read { $0.sum }
         guard found == sum else { throw Failure.wrongSum(found) }

@@ -155,7 +155,7 @@ extension Coordinator {
         try ask(Heartbeat(member: member, epoch: try described(member).memberEpoch, owned: owned))
     }
 
-    /// Lets the members confirm what they are told until the group is stable.
+    /// Lets the members confirm their assignments until the group is stable.
     func settle(_ members: String...) throws {
         for _ in 0..<2 {
             for member in members {

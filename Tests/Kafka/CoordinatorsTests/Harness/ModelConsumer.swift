@@ -22,7 +22,7 @@ final class ModelConsumer {
     let instance: String?
     private(set) var topics: [String]
     private(set) var owned: NamedPartitions = [:]
-    /// When the coordinator last answered without an error that ends the membership.
+    /// When the coordinator last responded without an error that ends the membership.
     private(set) var lastContact: Int64 = 0
     private unowned let population: Population
     private var id: String

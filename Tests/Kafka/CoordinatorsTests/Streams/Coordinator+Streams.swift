@@ -157,7 +157,7 @@ extension Coordinator {
         try streams(StreamsRequest(member, epoch: try thread(member).memberEpoch, owning: tasks))
     }
 
-    /// Lets all members confirm what they are told until the group is stable.
+    /// Lets all members confirm their tasks until the group is stable.
     func settleStreams() throws {
         for _ in 0..<4 {
             for member in try streamsGroup().members.map(\.memberId) {

@@ -139,7 +139,7 @@ import Testing
         }
     }
 
-    // Scenario 45: Redpanda documents that it does not promise this.
+    // Scenario 45: Redpanda documents that it does not guarantee this.
     @Test(arguments: [false, true])
     func `a transaction is committed in all of its partitions or in none`(bumpsEpoch: Bool) throws {
         let cluster = try TieredCluster { $0.broker.options.transactionPartitions = 6 }

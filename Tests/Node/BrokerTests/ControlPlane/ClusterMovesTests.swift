@@ -448,7 +448,8 @@ import Testing
         }
     }
 
-    /// Kills a node and damages all its log has but the last records of the topic, told by the load.
+    /// Kills a node and damages its whole log except the topic's last records, which the load
+    /// wrote.
     private static func loseMetadata(
         of machine: Machine,
         in cluster: NodeCluster

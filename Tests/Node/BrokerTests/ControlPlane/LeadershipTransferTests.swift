@@ -164,7 +164,7 @@ import Testing
         try cluster.createTopic("t", on: [[1, 2, 3]])
         _ = try cluster.ask(ProduceRequest(ByteSlice("a"), to: "t", 0), version: 9, of: first)
         try cluster.flush(first)
-        // What it has in memory it could still tell.
+        // The node could still serve the records that it has in memory.
         first.kill()
         let leader = { cluster.machine(2).partition("t")?.leadership.leader }
         try cluster.eventually("another leads meanwhile") { leader() != 1 }

@@ -88,7 +88,7 @@ import Testing
         var request = InitProducerIdRequest()
         request.transactionalId = nil
         let response = try cluster.ask(request, version: 4, of: leader)
-        // One that is told of a coordinator that is not available looks for that of a transaction.
+        // A client that gets COORDINATOR_NOT_AVAILABLE looks for a transaction coordinator.
         #expect(response.errorCode == ErrorCode.coordinatorLoadInProgress.rawValue)
     }
 

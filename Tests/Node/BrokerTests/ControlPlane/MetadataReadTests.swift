@@ -12,7 +12,7 @@ import Testing
 
 /// Reads of the metadata as of now, on a node that is not as far.
 @Suite struct MetadataReadTests {
-    /// Answers that more is committed than will ever be.
+    /// Responds that more is committed than will ever be.
     private struct LeaderAhead: NodeCalls {
         let livePeers: [Int32: UInt64] = [:]
 

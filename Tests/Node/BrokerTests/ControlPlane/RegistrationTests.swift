@@ -241,7 +241,7 @@ import Testing
         let cluster = try NodeCluster(seed: 12, starts: false)
         cluster.simulation.network.partition("node2", "node3")
         for machine in cluster.machines { machine.start() }
-        // The first has heard both others, and begins.
+        // The first node has reached both others, and begins.
         _ = cluster.simulation.run(for: .seconds(20))
         #expect(cluster.machines.allSatisfy { $0.node == nil && $0.failure == nil })
         for id in restarted { cluster.machine(id).kill() }
@@ -258,7 +258,7 @@ import Testing
         second.start()
         try second.waitReady()
         let metadata = try #require(cluster.machine(1).node).admin.metadata
-        // What was sent before that life ended, and was long on its way.
+        // A registration that the old incarnation sent, and that was delayed for long.
         let late = MetadataCommand(.registerBroker(old, clusterID: "simulated-cluster-0001"))
         let response = try cluster.perform { _ in try await metadata.write(late) }
         guard case .brokerEpoch = response else { throw response.failure }

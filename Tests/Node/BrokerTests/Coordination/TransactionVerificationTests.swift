@@ -58,7 +58,7 @@ import Testing
         #expect(try world.offsets() == [1, 6])
     }
 
-    // Failed produces answer offset -1, never 0 (Bufstream).
+    // Failed produces return offset -1, never 0 (Bufstream).
     @Test(arguments: [2, 3] as [Int32])
     func `a refusal has the error that the version knows, and no offset`(node: Int32) throws {
         let world = try World { $0.cluster?.proxiesProduces = true }

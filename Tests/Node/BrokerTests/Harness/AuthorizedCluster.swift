@@ -88,7 +88,7 @@ final class AuthorizedCluster {
         return try cluster.perform { _ in try await client.call(request, version: version) }
     }
 
-    /// Whether the node closes the connection instead of answering.
+    /// Whether the node closes the connection instead of responding.
     func closes<R: KafkaRequest>(_ client: TestClient, on request: R, version: Int16) throws -> Bool
     {
         let frame = try TestClient.frame(request, version: version, correlationID: 1)

@@ -194,7 +194,7 @@ final class NodeCluster: @unchecked Sendable {
         try #require(response.topics.map(\.errorCode) == names.map { _ in 0 })
     }
 
-    /// What a node tells clients of topics.
+    /// The node's Metadata response for the topics.
     func metadata(of names: [String], by machine: Machine) throws -> MetadataResponse {
         var request = MetadataRequest()
         request.topics = names.map { name in
@@ -263,7 +263,7 @@ final class NodeCluster: @unchecked Sendable {
         on machine: Machine
     ) throws -> [ByteSlice] {
         let leader = try #require(machine.partition(topic, partition)).leadership.leader
-        // A leader that has just started answers with an error, which is no empty partition.
+        // A leader that has just started returns an error, which does not mean an empty partition.
         var end: Int64 = -1
         for _ in 0..<100 {
             if end < 0 { end = try read(topic, partition, from: self.machine(leader)).high }
@@ -306,7 +306,7 @@ final class NodeCluster: @unchecked Sendable {
     }
 }
 
-/// One node's machine: its disk, and its life of now.
+/// One node's machine: its disk and its current incarnation.
 final class Machine: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let id: Int32

@@ -11,7 +11,7 @@ import Testing
 final class NodeLoad: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private(set) var acknowledged: [ByteSlice] = []
-    /// Errors that the client was told of.
+    /// The errors that the client received.
     private(set) var errors: [ErrorCode: Int] = [:]
     private(set) var isOver = false
     private var isEnding = false

@@ -113,7 +113,7 @@ final class PartitionCluster: @unchecked Sendable {
     }
 }
 
-/// One node: what outlives its lives, and its life of now.
+/// One node: the state that survives restarts, and its current incarnation.
 final class PartitionNode: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let id: Int32
@@ -157,7 +157,7 @@ final class PartitionNode: @unchecked Sendable {
     var epoch: Int32? { partition?.leaderEpoch }
     var logEnd: Int64 { partition?.log.logEndOffset.rawValue ?? -1 }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func start() throws {
         try turnOn()
@@ -364,7 +364,7 @@ final class PartitionNode: @unchecked Sendable {
         return try #require(box.value, "no result").get()
     }
 
-    /// Hands a batch over and returns what will be its answer.
+    /// Submits a batch and returns a box that will hold the result.
     func beginProduce(
         _ batch: RecordBatch,
         until point: AppendPoint = .committed,
@@ -397,7 +397,7 @@ final class PartitionNode: @unchecked Sendable {
         return try #require(box.value, "no result")
     }
 
-    /// What a consumer is told that fetches from the node's replica.
+    /// The result of a consumer's fetch from the node's replica.
     func read(
         from offset: Int64,
         epoch: Int32 = -1,

@@ -71,7 +71,7 @@ final class SaslCluster: Sendable {
 }
 
 extension TestClient {
-    /// Whether a request is answered; false if the broker closes the connection instead.
+    /// Whether a request gets a response; false if the broker closes the connection instead.
     func isServed() async -> Bool { (try? await call(MetadataRequest(), version: 12)) != nil }
 
     /// Waits for the next response; true if the connection ends instead.

@@ -130,7 +130,7 @@ final class StoredCluster {
         return count
     }
 
-    /// Whether a coordinator answers; it may not answer with an older offset.
+    /// Whether a coordinator responds; it must not return an older offset.
     func servesOffset() throws -> Bool {
         var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
         (topic.name, topic.partitionIndexes) = ("t", [0])

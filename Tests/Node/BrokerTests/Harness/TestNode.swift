@@ -15,7 +15,7 @@ import WriteAheadLog
 /// A broker in this process, on a directory of its own.
 struct TestNode {
     static let platform = RealPlatform(loopCount: 2)
-    /// Loops live as long as the process and call what lives on them.
+    /// Keeps nodes alive, because loops run as long as the process and call the objects on them.
     private static let started = Mutex<[Node]>([])
 
     let node: Node

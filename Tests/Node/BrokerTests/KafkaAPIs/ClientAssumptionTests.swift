@@ -42,7 +42,7 @@ import Testing
         let old = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let asked = try #require(cluster.machines.first { $0.id != old })
         let metadata = try #require(asked.node).admin.metadata
-        // It loses the leader, and still hears a majority.
+        // The node loses the leader, but still reaches a majority.
         cluster.simulation.network.partition("node\(old)", "node\(asked.id)")
         _ = cluster.simulation.run(for: .seconds(10))
         try #require(try cluster.perform { _ in await metadata.leader } == nil)

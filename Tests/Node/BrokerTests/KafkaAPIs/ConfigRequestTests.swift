@@ -10,7 +10,7 @@ import Testing
 @testable import KafkaAPIs
 @testable import NodeCore
 
-/// What clients are told of configurations, and what they may change.
+/// How configurations are described to clients, and what clients may change.
 @Suite struct ConfigRequestTests {
     private static let topic: Int8 = 2
     private static let broker: Int8 = 4

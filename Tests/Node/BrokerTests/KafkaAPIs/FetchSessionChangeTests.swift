@@ -64,7 +64,7 @@ import Testing
             return response.partitions
         }
 
-        /// Fetches until it is told of a partition.
+        /// Fetches until a response contains a partition.
         func news() throws -> [FetchResponse.PartitionData] {
             var found: [FetchResponse.PartitionData] = []
             try cluster.eventually("a fetch brings news") {
@@ -218,7 +218,7 @@ import Testing
         let cluster = try NodeCluster(3, seed: 58) { $0.rack = "rack\($0.broker.nodeID)" }
         try cluster.createTopic(Self.topic, on: [[1, 2, 3]])
         try produce(to: 0, in: cluster)
-        // The leader must have heard that they have it.
+        // The leader must have received the followers' acknowledgements.
         _ = cluster.simulation.run(for: .milliseconds(500))
         for (rack, near) in [(1, -1), (2, 2), (3, 3), (4, -1)] as [(Int, Int32)] {
             // A connection that asks for the same offset again is served by the leader.

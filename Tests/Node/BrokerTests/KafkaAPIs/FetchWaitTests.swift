@@ -50,7 +50,7 @@ import Testing
         #expect(took < .seconds(1))
     }
 
-    /// Has as many clients as there is room for each ask for more than will ever come.
+    /// Fills every connection slot with a client that asks for more than will ever come.
     private static func fill(
         _ cluster: NodeCluster,
         requests: Int,

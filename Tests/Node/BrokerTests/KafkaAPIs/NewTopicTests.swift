@@ -10,7 +10,7 @@ import Testing
 @testable import KafkaAPIs
 @testable import Partitions
 
-/// What clients are told of a topic that is only just made.
+/// The metadata that clients get for a topic that was just created.
 @Suite struct NewTopicTests {
     @Test(arguments: 1...3 as ClosedRange<UInt64>)
     func `a node that does not lead yet is never named`(

@@ -157,7 +157,7 @@ import Testing
             let client = try await TestClient.open(address, on: loop)
             defer { client.socket.close() }
             try await client.send(good)
-            // What is answered next is the next request.
+            // The next response belongs to the next request.
             let second = Self.request([(2, .of("second"))])
             let response = Self.responses(try await client.call(second, version: 9))
             #expect(response.map(\.baseOffset) == [1])

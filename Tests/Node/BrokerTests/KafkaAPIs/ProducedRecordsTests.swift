@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-/// What Produce and ListOffsets answer about the records inside batches.
+/// What Produce and ListOffsets report about the records inside batches.
 @Suite struct ProducedRecordsTests {
     private typealias Result = ProduceResponse.PartitionProduceResponse
     /// When simulations begin.

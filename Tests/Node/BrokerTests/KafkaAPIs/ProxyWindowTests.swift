@@ -12,7 +12,7 @@ import Testing
 
 /// What is under way to other nodes, and what waits.
 @Suite struct ProxyWindowTests {
-    /// Calls that are answered when a test says so.
+    /// Calls whose responses the test triggers.
     private final class ScriptedCalls: NodeCalls, @unchecked Sendable {
         let recorder: [Int32: UInt64] = [:]
         // Unchecked: the simulation runs on one thread.

@@ -6,7 +6,7 @@ import Testing
 
 @testable import KafkaAPIs
 
-/// Requests that create, delete, grow and move topics, as Kafka answers them, and their limits.
+/// Requests that create, delete, grow and move topics, with Kafka's responses, and their limits.
 @Suite struct TopicChangeTests {
     private static let refused = ErrorCode.invalidRequest.rawValue
     private static let excessive = ErrorCode.policyViolation.rawValue

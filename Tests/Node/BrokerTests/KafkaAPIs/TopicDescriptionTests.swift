@@ -11,7 +11,7 @@ import Testing
 @testable import NodeCore
 @testable import Operations
 
-/// Metadata, DescribeTopicPartitions, DescribeCluster and DescribeLogDirs, as Kafka answers them.
+/// Metadata, DescribeTopicPartitions, DescribeCluster and DescribeLogDirs, with Kafka's responses.
 @Suite struct TopicDescriptionTests {
     private static func metadata(_ topics: [(String?, KafkaUUID)]) -> MetadataRequest {
         var request = MetadataRequest()
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test func `one request tries to create no more topics than the limit`() throws {
-        // Each attempt after the first fails, with an error that tells it from no attempt.
+        // Each attempt after the first fails, with an error that distinguishes it from no attempt.
         let cluster = try NodeCluster(1, seed: 308, change: { $0.broker.maxPartitions = 1 })
         let limit = MetadataChanges.maxItems
         var request = Self.metadata((0..<limit + 5).map { ("t\($0)", .zero) })

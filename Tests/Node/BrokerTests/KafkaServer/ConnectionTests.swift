@@ -62,7 +62,7 @@ private final class Gate: Sendable {
     }
 }
 
-/// Answers with the generation it was asked about, once the gate lets it.
+/// Responds with the request's generation, once the gate lets it pass.
 private struct GatedCommit: RequestHandler {
     static let versions: ClosedRange<Int16> = 3...5
     let gate: Gate
@@ -78,7 +78,7 @@ private struct GatedCommit: RequestHandler {
     }
 }
 
-/// Answers once the gate lets the number that is its timeout pass.
+/// Responds once the gate lets the number that is the request's timeout pass.
 private struct GatedProduce: RequestHandler {
     static let versions: ClosedRange<Int16> = 3...3
     let gate: Gate
@@ -89,7 +89,7 @@ private struct GatedProduce: RequestHandler {
     }
 }
 
-/// Answers with the same 4 KiB of metadata as often as the request has partitions.
+/// Responds with the same 4 KiB of metadata as often as the request has partitions.
 private struct Multiplier: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...1
 
@@ -108,7 +108,7 @@ private struct Multiplier: RequestHandler {
     }
 }
 
-/// Answers nothing.
+/// Sends no response.
 private struct Silence: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...5
     func handle(

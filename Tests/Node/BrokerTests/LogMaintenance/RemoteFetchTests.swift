@@ -155,7 +155,7 @@ import Testing
             let intact = Int(extent.offsets.lowerBound.rawValue)
             #expect(read.values == Array(cluster.produced()[..<intact]))
             cluster.run(seconds: 1)
-            // A follower cannot tell a lost object from one that was collected.
+            // A follower cannot distinguish a lost object from one that was collected.
             let failure = try cluster.reader(of: node).failure
             #expect(failure?.reason == (node == leader || reason == .damaged ? reason : nil))
             #expect(failure?.location.hasSuffix(content.object.key) != false)

@@ -10,7 +10,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-/// A node whose disk has no room at all.
+/// A node whose disk has no free space at all.
 @Suite struct FullDiskTests {
     private static func commit(in cluster: NodeCluster) throws -> Int16? {
         var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
@@ -53,7 +53,7 @@ import Testing
         try machine.waitReady()
         try cluster.deleteTopic("t")
         try cluster.eventually("its files are gone") { !machine.hasFiles(of: "t") }
-        // The log looks for room twice a second.
+        // The log checks for free space twice per second.
         _ = cluster.simulation.run(for: .seconds(1))
         try cluster.createTopic("t", on: [[1]])
         try cluster.eventually("records are taken again") {
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    /// Its log has room on a disk of its own.
+    /// The follower's WAL has free space on a disk of its own.
     @Test(arguments: [41, 53, 61, 67] as [UInt64])
     func `a follower takes in only what fits its memory, and catches up`(
         seed: UInt64
@@ -168,7 +168,7 @@ import Testing
             if round == 1 { machine.disk.capacity = machine.disk.usedBytes }
             try cluster.flush(machine, within: .seconds(1))
         }
-        // What has no room is closed, and cannot be opened again.
+        // A partition that runs out of space is closed, and this one cannot be opened again.
         machine.disk.failure = { operation, path in
             operation == .open && path.hasPrefix("/data/topics/bad-") ? .inputOutput : nil
         }

@@ -12,7 +12,7 @@ import Testing
 @testable import NodeCore
 @testable import Partitions
 
-/// A segment with batches beyond its checkpoint is released, also when the disk is in trouble.
+/// A segment with batches beyond its checkpoint is released, also when the disk fails.
 @Suite struct HeldSegmentTests {
     /// Partition 0 has a megabyte in its only segment, and the others a small batch in memory.
     private static func makeCluster(partitions: Int) throws -> DirectWriteCluster {

@@ -138,7 +138,7 @@ import Testing
         let inSync = { witness.partition("orders")?.leadership.inSync.sorted() }
         try cluster.eventually("all are in sync", seconds: 5) { inSync() == [1, 2, 3] }
         _ = cluster.simulation.run(for: .seconds(60))
-        // Its node lives and beats.
+        // The replica's node keeps running and sending heartbeats.
         let disk = cluster.machine(3).disk
         disk.capacity = disk.usedBytes
         let load = NodeLoad(cluster, "orders")
@@ -207,7 +207,7 @@ import Testing
         let third = cluster.machine(3)
         try #require(try cluster.content(of: "orders", on: third) == [ByteSlice("a")])
         try cluster.flush(third)
-        // The group falls silent.
+        // The group quiesces.
         _ = cluster.simulation.run(for: .seconds(5))
         third.kill()
         third.disk.failure = { operation, path in

@@ -22,7 +22,7 @@ import Testing
             configs: ["min.insync.replicas": least]
         )
         let leader = try cluster.leader()
-        // Beats have gone to and fro.
+        // Heartbeats have been exchanged.
         cluster.run(200)
         #expect(try leader.produce(.of("first")).error == .none)
         return (cluster, leader)

@@ -92,7 +92,7 @@ import WriteAheadLog
         try node.flush()
         cluster.run(1_000)
         node.cutPower()
-        // What is left of the log tells how the group began.
+        // The rest of the log shows how the group began.
         var count = 0
         node.lacks = { _ in
             count += 1
@@ -132,7 +132,7 @@ import WriteAheadLog
         try one.waitForPartition()
         try hand(from: two, to: one)
         for number in 10..<20 { #expect(try one.produce(.of("\(number)")).error == .none) }
-        // That it was here before it knows by itself, or is told by the metadata.
+        // The replica knows by itself that it was a member before, or learns it from the metadata.
         two.beginning = .addedReplica(after: losesLog ? try #require(one.epoch) : 0, index: 0)
         two.losesLog = losesLog
         if restarts || losesLog {
@@ -158,7 +158,7 @@ import WriteAheadLog
         try cluster.settle()
         let empty = try #require(cluster.followers(of: first).first)
         try empty.flush()
-        // A new term: its log is told of as beginning after what the segments have.
+        // A new term, in which the log is reported as beginning after the end of the segments.
         first.cutPower()
         _ = try cluster.leader()
         try first.start()

@@ -307,7 +307,7 @@ import Testing
         }
         cluster.run(20_000)
         #expect(late.logEnd == 0 && late.partition?.replica.hasFailed == false)
-        // What it is a voter for goes on without it, and with it once there is room.
+        // The group goes on without this voter, and with it once it has free space.
         try Self.fill(leader, 5, from: 60)
         late.disk.failure = nil
         try cluster.settle()
@@ -451,7 +451,7 @@ import Testing
         late.cutPower()
         for round in 0..<10 {
             try Self.fill(leader, 10, from: 10 * round)
-            // For two election timeouts a silent follower may be one that is catching up.
+            // For two election timeouts an unresponsive follower may be one that is catching up.
             cluster.run(200)
             try leader.flush()
         }

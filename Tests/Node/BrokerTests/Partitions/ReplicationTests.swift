@@ -94,7 +94,7 @@ import Testing
                 try leader.produce(.of("\(number)", producer: 5, sequence: number)).error == .none
             )
         }
-        // The followers get the batch, and the leader never hears of it.
+        // The followers get the batch, but the leader never gets their responses.
         cluster.wire.passes = { message in
             if case .appendResponse = message.message.body { return false }
             return true
@@ -267,7 +267,7 @@ import Testing
         _ = try leader.on {
             await $0.deleteRecords(of: id, group: PartitionCluster.group, before: 5)
         }
-        // Long enough that the group falls silent.
+        // Long enough for the group to quiesce.
         cluster.run(5_000)
         let near = try #require(cluster.followers(of: leader).first)
         func read(_ offset: Int64) throws -> ReadOutcome {

@@ -18,7 +18,7 @@ import Testing
         try cluster.createTopic("t", on: [[1, 2, 3]])
         let leader = cluster.machine(1)
         try cluster.eventually("it leads") { leader.partition("t")?.leadership.leader == 1 }
-        // The heir hears nothing of it.
+        // The transfer's target receives nothing from the leader.
         cluster.simulation.network.partition("node1", "node2")
         let shards = try #require(leader.node).admin.shards
         let response = try cluster.perform { loop in
@@ -79,7 +79,7 @@ import Testing
         #expect(again)
     }
 
-    /// Its log has room in the files that it has, so that it keeps up as a follower.
+    /// Its WAL has free space in the existing files, so that it keeps up as a follower.
     @Test func `the preferred leader is given nothing while its disk is full`() throws {
         let cluster = try NodeCluster(seed: 12)
         try cluster.createTopic("orders", on: [[1, 2, 3]])

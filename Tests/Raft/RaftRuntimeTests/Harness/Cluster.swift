@@ -154,7 +154,7 @@ final class AppliedLedger {
     }
 }
 
-/// One node: what outlives its lives, and its life of now.
+/// One node: the state that survives restarts, and its current incarnation.
 final class SimulatedNode: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let id: ReplicaID
@@ -167,7 +167,7 @@ final class SimulatedNode: @unchecked Sendable {
     private(set) var managers: [RaftReplicaManager] = []
     private(set) var dispatcher: RaftDispatcher?
     private(set) var calls: PeerCalls?
-    /// Of its next life.
+    /// The call limits of the next incarnation.
     var callLimits = PeerCalls.Limits()
     /// Called on the replica's loop right after the last piece of a snapshot was written.
     var onSnapshotArrived: ((PartitionReplica) -> Void)?
@@ -177,9 +177,9 @@ final class SimulatedNode: @unchecked Sendable {
     private var kept: [UInt64: KeptState] = [:]
     private var recovered: [UInt64: WALRaftStorage] = [:]
     private var files: [UInt64] = []
-    /// Groups that failed in this life, and why.
+    /// Groups that failed in this incarnation, and why.
     private(set) var failures: [UInt64: any Error] = [:]
-    /// Groups whose log turned out to have lost its end, in this life.
+    /// Groups whose log turned out to have lost its end, in this incarnation.
     private(set) var lostEnds: Set<UInt64> = []
     private(set) var isSilenced = false
 
@@ -200,7 +200,7 @@ final class SimulatedNode: @unchecked Sendable {
 
     func values(_ group: UInt64 = 1) -> [String: String] { machines[group]?.values ?? [:] }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     /// Starts the process; groups it had before start again.
     func start() throws {
@@ -353,7 +353,7 @@ final class SimulatedNode: @unchecked Sendable {
         try start(group, storage ?? .bootstrapped(group: group, membership: membership))
     }
 
-    /// Starts an empty replica that waits to be told everything.
+    /// Starts an empty replica that waits to receive everything from the leader.
     func join(_ group: UInt64, after end: LogPosition = .zero) throws {
         kept[group] = KeptState(index: .zero, term: .zero, membership: Membership())
         try start(group, .joining(group: group, after: end))

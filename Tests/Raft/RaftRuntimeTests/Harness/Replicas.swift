@@ -97,7 +97,7 @@ final class Replicas: @unchecked Sendable {
     }
 }
 
-/// The real files, until one is told to fail.
+/// The real files, until the test makes one fail.
 final class BreakableFiles: FileSystem, @unchecked Sendable {
     // Unchecked: a test runs on one thread.
     private static let real = RealPlatform(loopCount: 1).files

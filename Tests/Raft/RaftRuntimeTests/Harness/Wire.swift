@@ -5,7 +5,7 @@ import Simulator
 
 @testable import RaftRuntime
 
-/// What lies between the nodes of a ``Cluster``: ordered streams, until told otherwise.
+/// The network between the nodes of a ``Cluster``: ordered streams, unless a test changes that.
 final class Wire: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private struct Link: Hashable {

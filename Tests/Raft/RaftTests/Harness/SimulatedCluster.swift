@@ -135,7 +135,7 @@ final class SimulatedCluster {
 
     func campaign(_ id: Int) { with(id) { $0.campaign() } }
 
-    /// Proposes new content; answers it, or nil if it was refused.
+    /// Proposes new content and returns it, or nil if it was refused.
     @discardableResult
     func propose(_ id: Int) -> UInt64? {
         let content = nextContent

@@ -124,7 +124,7 @@ final class SimulatedReplica {
         return entries
     }
 
-    /// Takes what the node wants done; answers the Ready for checks.
+    /// Takes the node's pending work; returns the Ready for checks.
     func takeReady() -> Ready? {
         guard let ready = node?.raft.ready() else { return nil }
         outbox += ready.messages
@@ -134,7 +134,7 @@ final class SimulatedReplica {
         return ready
     }
 
-    /// The oldest write becomes durable; answers the messages that waited for it.
+    /// Makes the oldest write durable; returns the messages that waited for it.
     func persist() -> [Message] {
         guard !writes.isEmpty else { return [] }
         let ready = writes.removeFirst()

@@ -2,7 +2,7 @@ import Testing
 
 @testable import Raft
 
-/// Scenarios 23–30: nothing is said before the disk holds what it promises.
+/// Scenarios 23–30: no vote or acknowledgement is sent before it is on disk.
 @Suite struct DurabilityScenarios {
     func plain(_ voters: Int) throws -> SimulatedCluster {
         try SimulatedCluster(voters: voters) { configuration in
@@ -122,7 +122,7 @@ import Testing
         try cluster.restart(1)
         #expect(cluster.node(1).term == Term(1))
         #expect(cluster.node(1).lastIndex == LogIndex(1))
-        // A disk that has the entries and not the term: no vote in it was ever promised.
+        // A disk that has the entries but not the term: no vote in that term was ever granted.
         let log = MemoryLog()
         log.append([RaftEntry(index: LogIndex(1), term: Term(3), payload: .empty)])
         let node = try RaftNode(

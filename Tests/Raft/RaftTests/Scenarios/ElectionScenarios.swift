@@ -185,8 +185,8 @@ import Testing
         cluster.stabilize()
         cluster.heal()
         #expect(cluster.node(3).term > cluster.node(1).term)
-        // It ignores the leader's heartbeat, but answers it; the leader steps down, and with the
-        // new term everybody moves on.
+        // The node ignores the leader's heartbeat, but responds to it; the leader steps down, and
+        // all nodes move on to the new term.
         cluster.run(ticks: 80)
         let leader = try #require(cluster.leader)
         #expect(leader.node?.term ?? .zero > Term(4))
@@ -237,7 +237,7 @@ import Testing
 }
 
 extension Message {
-    /// What an answer to a request for a vote says.
+    /// Whether a vote or pre-vote response grants the vote.
     var grants: Bool? {
         switch body {
         case .voteResponse(let granted, _), .preVoteResponse(let granted, _): granted

@@ -227,7 +227,7 @@ import Testing
         #expect(unresponsive.isPaused)
         #expect(cluster.node(1).commit == LogIndex(12), "the others are not held up")
         cluster.heal()
-        // The window was lost; a heartbeat's answer finds out.
+        // The window was lost; a heartbeat response reveals that.
         cluster.run(ticks: 3)
         #expect(cluster.terms(3) == cluster.terms(1))
         #expect(cluster.node(1).status.peers[2].inflightMessages == 0)

@@ -89,7 +89,8 @@ import Testing
         cluster.stabilize([1, 2])
         cluster[1].compact()
         cluster.network.append(message)
-        // Nobody reports on it: that the follower has it all is told by its answer.
+        // Nobody reports the snapshot's status: the follower's response shows that it has all of
+        // it.
         cluster.stabilize([1, 3])
         #expect(cluster.node(1).status.peers[2].state == .replicate)
         #expect(cluster[3].machine == cluster[1].machine)

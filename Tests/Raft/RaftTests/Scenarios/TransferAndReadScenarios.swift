@@ -113,7 +113,7 @@ import Testing
         #expect(cluster.node(2).role == .leader)
         cluster.read(2)
         cluster.tick(2)
-        // Heartbeats are answered, but the no-op's write hangs.
+        // Heartbeats get responses, but the no-op's write hangs.
         while let place = cluster.network.firstIndex(where: { message in
             if case .append = message.body { return false }
             return true
@@ -195,7 +195,7 @@ import Testing
 
     @Test func `40f a lease serves reads alone, but not after the clock stood still`() throws {
         let cluster = try SimulatedCluster(voters: 3) { $0.readMode = .lease }
-        // A replica that starts keeps what it may have promised before.
+        // A replica that starts honours a lease that it may have granted before.
         cluster.run(ticks: 10)
         cluster.elect(1)
         cluster.run(ticks: 2)
@@ -207,7 +207,7 @@ import Testing
         #expect(cluster.completedReads == 1)
         cluster.stabilize()
         #expect(cluster.completedReads == 2)
-        // Without answers it runs out.
+        // Without responses the lease expires.
         cluster.run(ticks: 2)
         cluster.isolate(1)
         for _ in 0..<cluster[1].configuration.electionTicks - 1 { cluster.tick(1) }
@@ -219,7 +219,7 @@ import Testing
 
     @Test func `40g no lease while or after leadership is handed over`() throws {
         let cluster = try SimulatedCluster(voters: 3) { $0.readMode = .lease }
-        // A replica that starts keeps what it may have promised before.
+        // A replica that starts honours a lease that it may have granted before.
         cluster.run(ticks: 10)
         cluster.elect(1)
         cluster.run(ticks: 2)

@@ -23,7 +23,7 @@ enum RawCaller {
         )
     }
 
-    /// Connects and greets; the answer is read.
+    /// Connects, sends a hello and reads the response.
     static func call(
         _ address: SocketAddress,
         on loop: EventLoop,

@@ -18,7 +18,7 @@ enum Machine {
     }
 }
 
-/// A transport on loopback, and what it was told.
+/// A transport on loopback, and what it received.
 final class RealNode: Sendable {
     let id: ReplicaID
     let transport: FramedTransport

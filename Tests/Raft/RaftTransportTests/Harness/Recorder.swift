@@ -2,7 +2,7 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// A delegate that keeps what it is told, and lets tests wait for it.
+/// A delegate that records what it receives, and lets tests wait for it.
 final class Recorder: RaftTransportDelegate {
     struct Seen: Sendable {
         var frames: [(peer: ReplicaID, frame: PeerFrame)] = []

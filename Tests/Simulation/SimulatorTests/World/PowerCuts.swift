@@ -1,7 +1,7 @@
 import Platform
 import Simulator
 
-/// Lives of one broker, each ended by whatever ends a broker, until the power was cut often enough.
+/// Runs incarnations of one broker, each ended in a random way, until there were enough power cuts.
 struct PowerCuts {
     private static let maxTopics = 5
 
@@ -15,7 +15,8 @@ struct PowerCuts {
         generator = world.generator.fork()
     }
 
-    /// Ends with a life without faults, in which all that was sent must arrive and be found.
+    /// Ends with an incarnation without faults, in which all that was sent must arrive and be
+    /// found.
     mutating func run(cuts wanted: Int) {
         while cuts < wanted, world.ledger.violations.isEmpty {
             live()

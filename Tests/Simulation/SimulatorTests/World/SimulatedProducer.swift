@@ -180,7 +180,7 @@ final class SimulatedProducer: CustomStringConvertible, @unchecked Sendable {
         failed = []
     }
 
-    /// The answer for each batch; `nil` when there was none.
+    /// The error code for each batch; `nil` when there was no response.
     private func produce(_ batches: [Batch], _ client: WireConnection) async -> [ErrorCode?] {
         let request = request(for: batches)
         let none: [ErrorCode?] = batches.map { _ in nil }

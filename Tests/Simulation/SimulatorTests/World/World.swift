@@ -14,7 +14,7 @@ import WriteAheadLog
 /// A broker on a simulated machine, and the clients that outlive it.
 final class World: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    /// How a life of the broker ends.
+    /// How an incarnation of the broker ends.
     enum End: Equatable {
         case powerCut
         /// The process is killed; the machine goes on.
@@ -34,7 +34,7 @@ final class World: @unchecked Sendable {
     private(set) var broker: SimulatedPlatform?
     private(set) var node: Node?
     private(set) var startError: (any Error)?
-    /// Answers to produce requests by their error, of this life.
+    /// The number of produce responses per error code, in this incarnation.
     private(set) var responses: [ErrorCode: Int] = [:]
     private(set) var places: [TopicPartition] = []
     private(set) var settings: Node.Settings
@@ -86,7 +86,7 @@ final class World: @unchecked Sendable {
         return Node.Settings(broker: broker, wal: wal, groups: GroupSettings())
     }
 
-    // MARK: Lives
+    // MARK: Lifecycle
 
     func turnOn() { if !disk.isOn { disk.powerOn() } }
 
@@ -254,7 +254,7 @@ final class World: @unchecked Sendable {
             }
             let records = part.records?.joined() ?? ByteSlice()
             if records.isEmpty {
-                // Nothing to read although there is something would be a broken promise.
+                // An empty read below the high watermark would break a guarantee.
                 if part.highWatermark > Int64(found.count) {
                     auditFailure = "\(place) \(found.count) of \(part.highWatermark)"
                     return false
@@ -320,7 +320,7 @@ final class World: @unchecked Sendable {
     }
 }
 
-/// Something a task tells whoever runs the simulation.
+/// A flag by which a task notifies the code that runs the simulation.
 final class Flag: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     var isSet = false

@@ -4,7 +4,7 @@ import Testing
 
 @testable import WriteAheadLog
 
-/// A log on a machine that the test moves, with everything it was told and answered.
+/// A log on a machine that the test advances, with all its submissions and results.
 final class LogHarness: @unchecked Sendable {
     // Unchecked: a test runs on one thread.
     let files: FaultyFileSystem
