@@ -9,10 +9,10 @@ import SchemaRegistry
 /// So it makes no difference whether the log is local, a link's mirror, or only in the bucket.
 /// Callers that wait at the same time share one round of reads.
 actor RegistryFollower: LoopActor {
-    /// For a leader, or for a read to make progress.
+    /// How long to wait for a leader, or for a read to make progress.
     static let timeout = Int64.seconds(10)
     static let pause = Int64.milliseconds(20)
-    /// After so long without a read, tombstones that it has not seen might soon be gone.
+    /// After this long without a read, unseen tombstones might soon be compacted away.
     private static let longestAbsence = SchemasTopic.tombstoneMilliseconds / 2
 
     nonisolated let loop: EventLoop
@@ -21,13 +21,13 @@ actor RegistryFollower: LoopActor {
     private let replica: RegistryReplica
     private let monitor: RegistryMonitor
     private let workers: SchemaWorkers
-    /// The replica's, as of the last read.
+    /// The replica's position as of the last read.
     private(set) var position: SchemaLog.Position?
     private var lastRead: Int64 = 0
     private var waiting: [(confirms: Bool, done: UnsafeContinuation<RegistryError?, Never>)] = []
     private var isReading = false
     private var isIndexing = false
-    /// Versions have come since indexing last began.
+    /// Whether versions were added since indexing last began.
     private var wantsIndexing = false
     private var isStopped = false
 
@@ -128,7 +128,8 @@ actor RegistryFollower: LoopActor {
 
     private func read(confirms: Bool) async throws(RegistryError) {
         var deadline = loop.clock.monotonicNanoseconds + Self.timeout
-        // The end at the first response: writers that go on must not keep the round from ending.
+        // The log's end in the first response, so that ongoing writes cannot keep the round from
+        // ending.
         var target: Int64?
         while true {
             let groupID = try await owner.find(confirms: confirms)?.partitions.first?.groupID

@@ -25,9 +25,9 @@ final class RegistryReplica: @unchecked Sendable {
         table.removeAll()
     }
 
-    /// Replays what a read has returned.
+    /// Replays the batches of a read.
     func apply(_ response: SchemaLog.Response) throws(RegistryError) {
-        // Also a log that has no record left ends somewhere.
+        // A log without any record left still has an end offset.
         if response.batches.isEmpty { position?.offset = response.end }
         var rest = response.batches
         while !rest.isEmpty, let offset = position?.offset {

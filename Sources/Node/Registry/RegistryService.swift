@@ -14,12 +14,12 @@ import Schemas
 import Security
 import ServerDefaults
 
-/// Who asks the registry.
+/// The client of a registry request.
 package struct RegistryCaller: Sendable {
     let identity: ClientIdentity
     let holdsToken: Bool
 
-    /// `holdsToken`: the admin token's holder, who reads every schema and changes none.
+    /// `holdsToken` marks the admin token's holder, who may read every schema and change none.
     package init(identity: ClientIdentity, holdsToken: Bool = false) {
         (self.identity, self.holdsToken) = (identity, holdsToken)
     }
@@ -37,7 +37,7 @@ package actor RegistryService: LoopActor {
     /// Lets other nodes write: the leader's own changes would otherwise always come first.
     private static let yieldPause = Int64.milliseconds(10)
     private static let maxBatchBytes = 7 << 20
-    /// After so long, a request begins no more jobs.
+    /// After this long, a request begins no more jobs.
     private static let jobTimeout = Int64.seconds(20)
 
     /// A request's jobs so far.
@@ -185,7 +185,7 @@ package actor RegistryService: LoopActor {
         }
     }
 
-    /// Answers a request of Confluent's API as the ACLs allow, and audits refusals and changes.
+    /// Responds to a request of Confluent's API as the ACLs allow, and audits refusals and changes.
     package func respond(
         to request: RegistryRequest,
         as caller: RegistryCaller
@@ -227,9 +227,9 @@ package actor RegistryService: LoopActor {
         Work(deadline: loop.clock.monotonicNanoseconds + Self.jobTimeout)
     }
 
-    /// Decides until no more jobs are needed; `willRun` comes before each.
+    /// Decides until no more jobs are needed; `willRun` is called before each job.
     ///
-    /// `prepare` comes before each decision, since ACLs and links may change during a job.
+    /// `prepare` is called before each decision, since ACLs and links may change during a job.
     private func complete<Value: Sendable>(
         _ work: Work,
         willRun: (SchemaJob.Kind) -> Void = { _ in },
@@ -259,7 +259,7 @@ package actor RegistryService: LoopActor {
     ) async throws(RegistryError) -> Decided {
         try await complete(work, willRun: willRun) {
             let (access, isMirrored) = (access(of: caller), isMirrored)
-            // After `isMirrored`: an image that lets the log be written has its failover.
+            // Read after `isMirrored`: an image that makes the log writable also has its failover.
             let losses = request.method == "POST" ? losses : LogLosses()
             let allowsLevel4 = owner.metadata.image.featureLevel >= .level4
             return {

@@ -10,11 +10,11 @@ import Synchronization
 
 /// Reads `_schemas` and appends to it, through its leader on this node or another.
 package final class SchemaLog: NodeCallHandler {
-    /// Where a reader stands.
+    /// A reader's position in the log.
     struct Position: Sendable, Equatable, BinaryCodable {
         let groupID: UInt64
         var offset: Int64 = 0
-        /// Of the batch before the offset.
+        /// The leader epoch of the batch before the offset.
         var epoch: Int32 = -1
 
         static let layout = Layout(
@@ -193,7 +193,7 @@ package final class SchemaLog: NodeCallHandler {
         if outcome.records.isEmpty, outcome.logStartOffset < outcome.highWatermark,
             position.offset < outcome.highWatermark
         {
-            // They are on their way from the bucket.
+            // The records are being downloaded from the bucket.
             return Response(status: .refused, error: .offsetNotAvailable)
         }
         guard let batches = outcome.records.joined() else {

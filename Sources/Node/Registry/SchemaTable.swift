@@ -16,7 +16,7 @@ package final class SchemaTable: SchemaValidating {
         let subject: SchemaAdmission.Subject
         let topic: String
         let context: String
-        /// The last that was found.
+        /// The last schema that was found.
         ///
         /// Most batches have one schema, and so take the lock once.
         var known: SchemaIdentifier?
@@ -37,7 +37,7 @@ package final class SchemaTable: SchemaValidating {
         }
     }
 
-    /// How many versions admit each.
+    /// The number of versions that allow each admission.
     private let counts = Mutex<[SchemaAdmission: Int]>([:])
     private let aliases = Mutex<[String: String]>([:])
     private let source = Mutex(Source())
@@ -65,7 +65,7 @@ package final class SchemaTable: SchemaValidating {
     package func catchUp(for validation: SchemaValidation?) async -> Bool {
         guard let follower = source.withLock({ $0.follower }) else { return false }
         guard await follower.catchUp() == nil else { return false }
-        // Only the parsed schema says what its record is named.
+        // Only the parsed schema has its record's name.
         let strategies = [validation?.key, validation?.value]
         guard strategies.contains(where: { $0 ?? .topic != .topic }) else { return true }
         return await follower.index()

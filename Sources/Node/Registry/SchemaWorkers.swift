@@ -36,10 +36,10 @@ final class SchemaWorkers: Sendable {
         }
     }
 
-    /// For the node's own work, which has no limit on its wait.
+    /// Runs a job for the node's own work, without a limit on its wait.
     func run(_ job: SchemaJob) async { _ = await perform(job, beginningBy: .max) }
 
-    /// For a request.
+    /// Runs a job for a request.
     func run(_ job: SchemaJob, beginningBy deadline: Int64) async throws(RegistryError) {
         let kind = job.kind
         let count = state.withLock {
@@ -70,7 +70,7 @@ final class SchemaWorkers: Sendable {
 }
 
 extension RegistryService {
-    /// The registry's port must take so many requests besides all others.
+    /// The registry's listener must accept this many requests in addition to all others.
     package static let maxRequestsWithSlowJobs =
         SchemaJob.Kind.allCases.compactMap(\.maxRequests).reduce(0, +)
 }

@@ -46,7 +46,7 @@ struct SchemasTopicOwner: Sendable {
         return topic
     }
 
-    /// At the first write, so that until then a link can bring the topic.
+    /// Creates the topic at the first write, so that until then a link can mirror it.
     func create() async throws(RegistryError) {
         guard adopts else {
             throw RegistryError(.notPermitted, "The registry is off; set schema.registry.addr.")

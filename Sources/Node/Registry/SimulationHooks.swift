@@ -13,7 +13,7 @@ extension CoverageMark {
 
 #if CHRONIK_PLANT
 extension PlantedMistake {
-    /// A node answers from its own copy, which only the background reads bring up to date.
+    /// A node responds from its own copy, which only the background reads bring up to date.
     package static let staleSchemasServed = Self()
     /// A leader of `_schemas` serves a read without confirming that it still leads.
     package static let schemasReadUnconfirmed = Self()
