@@ -20,7 +20,7 @@ package enum CoordinatorKind: Int8, Sendable {
     case group, transaction
 }
 
-/// Where destinations were last known to be.
+/// The last known broker of each destination.
 package struct ClusterRoutes: Sendable {
     /// The advertised addresses, by node id.
     package private(set) var brokers: [Int32: SocketAddress] = [:]

@@ -1,8 +1,9 @@
 import Platform
 
-/// Brokers take plain numbers, where people write `7d` and `1GiB`.
+/// Converts values such as `7d` and `1GiB` to and from the plain numbers that brokers take.
 package enum ConfigUnits {
-    /// The value in the unit that ends its key's name; any other is left for the broker to judge.
+    /// The value in the unit that ends its key's name; other values are left for the broker to
+    /// validate.
     package static func plain(_ value: String, of key: String) -> String {
         guard Int64(value) == nil else { return value }
         if key.hasSuffix(".ms") {

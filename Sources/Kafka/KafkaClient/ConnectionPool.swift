@@ -24,7 +24,7 @@ final class ConnectionPool {
         return try await BrokerConnection.connect(to: address, settings, on: loop)
     }
 
-    /// A connection that has ended discredits the idle ones to the same broker.
+    /// If the connection has ended, the idle ones to the same broker are closed too.
     func giveBack(_ connection: BrokerConnection) {
         guard connection.isOpen else { return close(connection.address) }
         idle[connection.address, default: []].append((connection, loop.clock.monotonicNanoseconds))

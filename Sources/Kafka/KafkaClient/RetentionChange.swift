@@ -4,9 +4,9 @@ import KafkaProtocol
 package struct RetentionChange: Sendable, Equatable {
     package static let keys = ["retention.ms", "retention.bytes", "cleanup.policy"]
 
-    /// In milliseconds; `nil` unless it becomes shorter.
+    /// The age limit in milliseconds; `nil` unless it becomes shorter.
     package let maxAge: Int64?
-    /// Of a partition; `nil` unless it becomes smaller.
+    /// The size limit of a partition; `nil` unless it becomes smaller.
     package let maxBytes: Int64?
     package let startsCompaction: Bool
 
@@ -30,7 +30,7 @@ package struct RetentionChange: Sendable, Equatable {
         if maxAge == nil, maxBytes == nil, !startsCompaction { return nil }
     }
 
-    /// The time before which records go.
+    /// The time before which records are deleted.
     package func cutoff(now: Int64) -> Int64? { maxAge.map { max(0, now - $0) } }
 }
 
@@ -50,9 +50,9 @@ package struct RecordLoss: Sendable {
         deleted = (deleted ?? 0) + Self.count(bounds.start, bounds.end)
     }
 
-    /// `bounds` were looked up for the change's cutoff.
+    /// Adds a partition whose `bounds` were looked up for the change's cutoff.
     ///
-    /// - Returns: The offsets at which records would go; `nil` if that is not known.
+    /// - Returns: The offsets of the records that would be deleted; `nil` if unknown.
     @discardableResult
     package mutating func add(
         _ bounds: OffsetBounds?,

@@ -4,9 +4,9 @@ import JSONParsing
 import Platform
 #endif
 
-/// The highest id that each context has given out, also if its schema is gone.
+/// The highest id that each context has assigned, even if its schema is deleted.
 struct HighestIDs {
-    /// Every context continues above it, also one that does not exist yet; see ``IDSkip``.
+    /// Every context continues above this id, even one that does not exist yet; see ``IDSkip``.
     private var floor: Int32 = 0
     private(set) var skippedFor = LogLosses()
     private var seen: [String: Int32] = [:]
@@ -27,7 +27,7 @@ struct HighestIDs {
 
     var contextCount: Int { seen.count }
 
-    /// Those that only a schema's record holds.
+    /// The highest ids that only a schema's record holds.
     var unrecorded: [ContextID] {
         seen.filter { $0.value > max(floor, recorded[$0.key] ?? 0) }
             .map { ContextID(context: $0.key, id: $0.value) }
@@ -57,7 +57,7 @@ struct HighestIDs {
         return Self.record(id: self[context], floor: floor, skippedFor: skippedFor)
     }
 
-    /// The default context's, which release 0.3.0 reads too.
+    /// The record of the default context, which release 0.3.0 reads too.
     static func record(id: Int32, floor: Int32, skippedFor losses: LogLosses) -> RegistryRecord {
         var members: Members = [("id", .integer(id))]
         if floor != 0 { members.append(("floor", .integer(floor))) }

@@ -1,6 +1,6 @@
 /// The events that may have lost the end of a registry's log.
 package struct LogLosses: Sendable, Equatable {
-    /// Which owner of its bucket a restored cluster is; 0 for any other cluster.
+    /// The incarnation of a restored cluster in its bucket; 0 for any other cluster.
     package var incarnation: UInt32
     /// Failovers and recoveries, each under a name that no other event has in any cluster.
     package var events: [String]
@@ -10,15 +10,15 @@ package struct LogLosses: Sendable, Equatable {
     }
 }
 
-/// The ids to pass over after a loss: clients still cache them, and records name them.
+/// The ids to skip after a loss, because clients still cache them and records refer to them.
 ///
-/// The log says which losses it has skipped ids for. So each is skipped for once, on any node and
-/// over restarts, and a cluster that mirrors the log has the gap too.
+/// The log records the losses for which it has skipped ids. So each loss causes one skip, across
+/// nodes and restarts, and a cluster that mirrors the log has the gap too.
 struct IDSkip {
-    /// More ids than the lost end of a log is taken to have given out.
+    /// More ids than the lost end of a log is assumed to have assigned.
     private static let gap: Int64 = 100_000
     private static let spread: UInt64 = 900_000
-    /// More than the clusters that take turns with one log can name at a time.
+    /// More events than the clusters that take turns with one log can report at a time.
     private static let keptEvents = 16
 
     let count: Int64
@@ -59,7 +59,7 @@ struct IDSkip {
         return (last + 1, record(in: state).map { [$0] } ?? [])
     }
 
-    /// One for all contexts, since the lost end may have held contexts that nobody here knows.
+    /// One floor for all contexts, since the lost end may have held contexts that are unknown here.
     private func floor(in state: RegistryState) -> Int32 {
         Int32(clamping: Int64(state.highestIDs.ofAll) + count)
     }

@@ -1,4 +1,4 @@
-/// Versions in records of Redpanda's that do not count.
+/// The versions in Redpanda's records that are ignored; see ``RecordSequence``.
 ///
 /// Release 0.3.0 served them, so their ids may be in some topic's records.
 struct IgnoredVersions {

@@ -1,8 +1,8 @@
-/// Decides which records of Redpanda's registry count.
+/// Decides which records of Redpanda's registry are valid.
 ///
-/// That registry has no single writer. A key has in `seq` the end of the log as its writer knew it, and a
-/// record that landed later has lost a race. A link or a restore keeps offsets, but other tools that copy
-/// a topic close the gaps that compaction left.
+/// That registry has no single writer. A key's `seq` is the end of the log as its writer knew it,
+/// so a record at a later offset has lost a race. A link or a restore keeps offsets, but other
+/// tools that copy a topic close the gaps that compaction left.
 struct RecordSequence {
     enum Verdict {
         case counts

@@ -1,9 +1,9 @@
 import JSONParsing
 
 extension RegistryDecision {
-    /// What the audit log says of the change, as `name=value`.
+    /// The details of the change for the audit log, as `name=value`.
     ///
-    /// Of metadata and rules it says only that there are some: they may hold secrets.
+    /// Metadata and rules are only marked as set, because they may hold secrets.
     package func auditDetails(of request: RegistryRequest) -> [String] {
         let flags = ["permanent", "force", "recursive"].compactMap { name in
             request.query[name].map { "\(name)=\($0)" }

@@ -4,8 +4,9 @@ import Security
 
 /// The config that applies to a scope.
 ///
-/// As in Confluent's registry it is the nearest one that exists, whole. Only the level and
-/// `normalize` come from further away if it lacks them, so that no other member weakens a level.
+/// As in Confluent's registry, the nearest existing config applies as a whole. Only the level and
+/// `normalize` are inherited from further away if it lacks them, so that setting another member
+/// does not weaken a level.
 struct RegistryConfig {
     /// The raw value is the name in records and in the response to a GET.
     enum Member: String, CaseIterable {
@@ -49,7 +50,7 @@ struct RegistryConfig {
         self[.compatibilityPolicy]?.stringValue.flatMap(CompatibilityPolicy.init) ?? .strict
     }
 
-    /// The property whose value says with which versions a new one is compared.
+    /// The metadata property whose value selects the versions that a new one is compared with.
     var group: String? { self[.compatibilityGroup]?.stringValue.flatMap { $0.isEmpty ? nil : $0 } }
 
     var normalizes: Bool { self[.normalize]?.boolValue == true }
@@ -61,7 +62,7 @@ struct RegistryConfig {
             .contains { self[$0] != nil }
     }
 
-    /// With the members of an adopted record that mean nothing here.
+    /// Includes the members of an adopted record that have no effect here.
     var json: ExactJSON {
         let inherited: [Member] = [.compatibilityLevel, .normalize]
         let hidden = ["subject"] + inherited.map(\.rawValue)
@@ -158,7 +159,7 @@ extension RegistrySettings {
         }
     }
 
-    /// What is stored for `given`; `nil` if it asks for nothing.
+    /// The value to store for `given`; `nil` if it sets nothing.
     private func value(
         of member: Member,
         _ given: ExactJSON,

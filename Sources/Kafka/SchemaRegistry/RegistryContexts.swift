@@ -11,7 +11,7 @@ struct RegistryContexts {
     private var state: RegistryState { settings.state }
     private var request: RegistryRequest { settings.request }
 
-    /// Follows an alias, and authorizes the request for the name and for what it stands for.
+    /// Follows an alias, and authorizes the request for both the alias and its target.
     func resolve(_ asked: RegistryRoute) throws(RegistryError) -> RegistryRoute {
         try admit(asked)
         guard let name = asked.subject else { return asked }
@@ -65,7 +65,7 @@ struct RegistryContexts {
         return .array(request.page(of: names).map { .string($0) })
     }
 
-    /// Its highest id stays, so a context of the same name continues from there.
+    /// The context's highest id is kept, so a context of the same name continues from there.
     func delete(_ context: String) throws(RegistryError) -> RegistryDecision {
         let scope = QualifiedSubject(context: context, name: "")
         guard state.subjectCounts[context] == nil else {
@@ -89,7 +89,7 @@ struct RegistryContexts {
             case let context = QualifiedSubject(subject).context,
             context != QualifiedSubject.defaultContext
         else { return decision }
-        // Release 0.3.0 would answer for the context's ids with the schemas of the default context.
+        // Release 0.3.0 would serve the default context's schemas for this context's ids.
         try settings.requireLevel4(for: "A context")
         let addsSchema = decision.records.contains {
             if case .schema? = RegistryKey($0.key) { $0.value != nil } else { false }
@@ -104,9 +104,9 @@ struct RegistryContexts {
         return opening
     }
 
-    /// A new context must not be a producer's way around the default one's mode and levels.
+    /// Keeps a producer from creating a context to bypass the default context's mode and levels.
     ///
-    /// It inherits neither, and consumers find its ids.
+    /// A new context inherits neither, and consumers can resolve its ids.
     private func admitNew(_ context: String, for subject: String) throws(RegistryError) {
         let scope = QualifiedSubject(context: context, name: "").text
         if state.configs[scope] == nil, state.modes[scope] == nil {

@@ -2,13 +2,13 @@ import JSONParsing
 import Schemas
 import Security
 
-/// A response, which holds once its records are committed.
+/// A response, which is valid once its records are committed.
 package struct RegistryDecision: Sendable {
     package let response: ExactJSON
     package var records: [RegistryRecord] = []
-    /// What the records change, for the audit log; `nil` for the whole registry.
+    /// The subject that the records change, for the audit log; `nil` for the whole registry.
     package var subject: String?
-    /// The response to an id could be another one once this node has caught up.
+    /// Whether the response for an id could differ once this node has caught up.
     package var needsCurrentState = false
 
     /// Whether it is safe to append although `earlier` may have been committed.
@@ -60,7 +60,7 @@ package final class RegistryCore {
 
     package var byteCount: Int { state.byteCount }
 
-    /// Of each subject that is an alias, the one that it stands for.
+    /// Maps each alias to its target subject.
     package var aliases: [String: String] { state.aliases }
 
     /// Records that keep deletions and the highest id of an adopted log safe from compaction.
@@ -102,7 +102,7 @@ package final class RegistryCore {
         return index.nextJob(for: nil, in: state)
     }
 
-    /// Runs `body`, which calls `decide` or `schema`, with what its request's jobs have found.
+    /// Runs `body`, which calls `decide` or `schema`, with the results of its request's jobs.
     package func attempt<Value: Sendable>(
         knowing findings: SchemaFindings,
         _ body: () throws -> Value
@@ -220,7 +220,7 @@ package final class RegistryCore {
     }
 
     private func fitting(_ decision: RegistryDecision) throws(RegistryError) -> RegistryDecision {
-        // A setting that exists takes no more room, and may be what a deletion needs.
+        // Changing an existing setting takes no more memory, and a deletion may depend on it.
         let isNew = decision.records.contains { !(RegistryKey($0.key).map(state.exists) ?? false) }
         let bytes = decision.records.reduce(state.byteCount) { $0 + ($1.value?.count ?? 0) }
         guard isNew, bytes > memoryBytes else { return decision }

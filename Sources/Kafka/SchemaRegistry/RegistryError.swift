@@ -21,7 +21,7 @@ package struct RegistryError: Error, Equatable, CustomStringConvertible {
 
     package let kind: Kind
     package let message: String
-    /// What a forbidden request lacks.
+    /// The permission that a forbidden request lacks.
     package private(set) var missing: RegistryPermission?
 
     package init(_ kind: Kind, _ message: String) { (self.kind, self.message) = (kind, message) }

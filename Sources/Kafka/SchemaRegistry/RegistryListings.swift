@@ -1,6 +1,6 @@
 import JSONParsing
 
-/// Answers the requests that list subjects, versions and schemas.
+/// Handles the requests that list subjects, versions and schemas.
 struct RegistryListings {
     private static let maxSchemas = 1_000
     private static let maxBytes = 32 << 20

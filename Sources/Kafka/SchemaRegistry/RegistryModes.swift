@@ -4,10 +4,10 @@ import Security
 enum RegistryMode: String {
     case readWrite = "READWRITE"
     case readOnly = "READONLY"
-    /// Whatever the modes of nearer scopes are; on the default context, for every context.
+    /// Overrides the modes of nearer scopes; on the default context, it applies to every context.
     case readOnlyOverride = "READONLY_OVERRIDE"
     case importing = "IMPORT"
-    /// For all contexts: another registry gives out the ids, so it is an import here.
+    /// For all contexts: another registry assigns the ids, so registrations are imports here.
     case forward = "FORWARD"
 
     /// Whether a registration brings its id, and is stored without checks.

@@ -2,7 +2,7 @@ import JSONParsing
 import Schemas
 import Security
 
-/// Answers the requests that read one schema.
+/// Handles the requests that read one schema.
 struct RegistryQueries {
     private let state: RegistryState
     private let index: SchemaIndex
@@ -43,7 +43,8 @@ struct RegistryQueries {
         _ part: RegistryRoute.VersionPart
     ) throws(RegistryError) -> ExactJSON {
         let withDeleted = request.flag("deleted")
-        // For its referrers a version may be deleted, but the latest is one that is not.
+        // A deleted version can be asked for its referrers, but `latest` means one that is not
+        // deleted.
         let mayBeDeleted = withDeleted || part == .referencedby && place.version != -1
         let version = try state.find(place, withDeleted: mayBeDeleted)
         switch part {
@@ -141,7 +142,8 @@ struct RegistryQueries {
         )
     }
 
-    /// A reference also gets its context where a client that asked for its name alone would get another subject.
+    /// A reference is qualified with its context if its name alone would resolve to another
+    /// subject.
     private func references(of version: StoredVersion) -> ExactJSON {
         .array(
             version.content.references.map { reference in
@@ -178,7 +180,7 @@ struct RegistryQueries {
         }
     }
 
-    /// Direct and indirect ones.
+    /// Authorizes both direct and indirect references.
     private func authorizeReferences(of content: SchemaContent) throws(RegistryError) {
         var (left, seen) = (content.references, Set<SubjectVersion>())
         while let target = left.popLast()?.target {

@@ -29,7 +29,7 @@ struct ContextID: Hashable, Comparable {
     static func < (a: Self, b: Self) -> Bool { (a.context, a.id) < (b.context, b.id) }
 }
 
-/// What a record is about.
+/// The key of a registry record.
 ///
 /// A subject of `nil` is the default context.
 enum RegistryKey: Hashable {
@@ -43,7 +43,7 @@ enum RegistryKey: Hashable {
     case highestID(context: String)
     /// Ties a subject to a topic in Confluent's registry; not served here.
     case association(String?)
-    /// Of a kind that changes nothing here.
+    /// A record type that has no effect here.
     case other
 
     private static let highestIDSubject = "__chronik_highest_id"

@@ -17,7 +17,7 @@ package struct RegistryRequest: Sendable {
     /// The first value of each parameter.
     package let query: [String: String]
     package let body: [UInt8]
-    /// Of the node that was asked, for `/v1/metadata`.
+    /// The identity of the node that received the request, for `/v1/metadata`.
     package var server = (clusterID: "", release: "")
     private let parameters: [Parameter]
     private let parsedBody = ParsedBody()
@@ -80,7 +80,7 @@ package struct RegistryRequest: Sendable {
     /// The segments after the context.
     var path: [String] { context == nil ? segments : Array(segments.dropFirst(2)) }
 
-    /// Whether the subject of the path is in no context but the one that the path says.
+    /// Whether the path names the subject's context explicitly.
     var namesContext: Bool {
         context != nil || segments.contains(where: QualifiedSubject.namesContext)
     }
@@ -100,7 +100,7 @@ package struct RegistryRequest: Sendable {
 
     var format: TextFormat? { query["format"].flatMap { TextFormat(rawValue: $0.lowercased()) } }
 
-    /// A value that was ignored would answer another question than the one that was asked.
+    /// Refuses invalid values, because ignoring one would return a result that was not requested.
     func checkParameters() throws(RegistryError) {
         for (name, given) in parameters where !given.isEmpty {
             let (value, choices): (String, [String]) =

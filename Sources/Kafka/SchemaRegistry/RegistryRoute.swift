@@ -1,9 +1,10 @@
 import Schemas
 import Security
 
-/// What a request asks for.
+/// The operation that a request asks for.
 ///
-/// A version of -1 is the latest. Subjects are in their stored spelling; `nil` is the default context.
+/// A version of -1 is the latest. Subjects are in their stored spelling; `nil` is the default
+/// context.
 enum RegistryRoute {
     enum SchemaPart: String {
         case whole = "", schema, subjects, versions, ids
@@ -29,12 +30,13 @@ enum RegistryRoute {
     case deleteSubject(String)
     case deleteVersion(SubjectVersion)
     case deleteContext(String)
-    /// Without a version: against those that the subject's level names.
+    /// Without a version, tests against the versions that the subject's compatibility level
+    /// selects.
     case test(String, version: Int32?)
     case config(String?), setConfig(String?), deleteConfig(String?)
     case mode(String?), setMode(String?), deleteMode(String?)
 
-    /// Of a subject without its context, and of a context.
+    /// The size limit of a subject without its context, and of a context.
     static let maxSubjectBytes = 255
 
     init(_ request: RegistryRequest) throws(RegistryError) {
@@ -120,7 +122,7 @@ enum RegistryRoute {
     private static func isValid(_ name: String) -> Bool {
         (1...maxSubjectBytes).contains(name.utf8.count)
             && !name.utf8.contains { $0 < 0x20 || $0 == 0x7f }
-            // It equals "K" as a string, but not for a topic's ACLs.
+            // The Kelvin sign equals "K" as a string, but not in a topic's ACLs.
             && !name.unicodeScalars.contains("\u{212A}")
     }
 

@@ -1,29 +1,29 @@
 import JSONParsing
 import Schemas
 
-/// What the records of `_schemas` say.
+/// The state that the records of `_schemas` build.
 ///
 /// Only ``apply(_:)`` changes it.
 struct RegistryState {
     private(set) var subjects: [String: [Int32: StoredVersion]] = [:]
-    /// The versions that have an id, in order; the first says what it names.
+    /// The versions that have each id, in order; the first defines the id's schema.
     private(set) var holders: [ContextID: [SubjectVersion]] = [:]
     private(set) var ids: [SchemaGUID: [ContextID]] = [:]
     private(set) var referrers: [SubjectVersion: Set<SubjectVersion>] = [:]
     private(set) var configs: [String?: ExactJSON] = [:]
     private(set) var modes: [String?: String] = [:]
-    /// Those with a CONTEXT record.
+    /// The contexts that have a CONTEXT record.
     private(set) var declaredContexts: Set<String> = []
     /// By context.
     private(set) var subjectCounts: [String: Int] = [:]
-    /// Of each subject whose config has one, the subject that requests go to.
+    /// Maps each subject whose config has an alias to the subject that its requests go to.
     private(set) var aliases: [String: String] = [:]
     private(set) var highestIDs = HighestIDs()
     private(set) var versionCount = 0
     private(set) var warnings = RegistryWarnings()
     /// Ids that the log gives more than one schema.
     private(set) var conflicts: Set<ContextID> = []
-    /// What a version held under the same id until a record gave it another schema.
+    /// The content that a version had under the same id until a record gave it another schema.
     private(set) var displaced: [SubjectVersion: StoredVersion] = [:]
     private(set) var ignored = IgnoredVersions()
     /// Counts the records that were applied.
@@ -32,9 +32,9 @@ struct RegistryState {
     var touched: [SubjectVersion] = []
     private var sequence = RecordSequence()
     private var versionBytes = 0
-    /// The spellings of a key that have a record, where not only ours does.
+    /// The spellings of a key that have a record, if any differs from this registry's spelling.
     private var spellings: [RegistryKey: Set<[UInt8]>] = [:]
-    /// Those that have only records which lost a race: nobody has deleted them, so no repair may.
+    /// Keys whose records all lost a race; no client has deleted them, so a repair must not.
     private var lostKeys: Set<RegistryKey> = []
 
     var byteCount: Int {
@@ -80,7 +80,7 @@ struct RegistryState {
         guard let bytes = record.value else { return applyTombstone(key, spelled: record.key) }
         let value = ExactJSON.document(bytes)
         let id = value?["id"]?.int32Value
-        // Also of a record that is skipped: its id may be in some topic's records.
+        // Also for a record that is skipped: its id may be in some topic's records.
         if case .schema(let place) = key { highestIDs.note(id ?? 0, in: place.context) }
         let expected = json["seq"]?.integerValue
         let verdict = sequence.verdict(on: expected, at: offset)
@@ -312,7 +312,7 @@ struct RegistryState {
             .map { RegistryRecord(key: $0, value: nil) }
     }
 
-    /// What another registry's deletions have left to do.
+    /// The records that complete another registry's deletions.
     var repairs: [RegistryRecord] {
         let left = spellings.keys.filter { !exists($0) && !lostKeys.contains($0) }.flatMap(
             tombstones

@@ -1,6 +1,6 @@
 import JSONParsing
 
-/// What the log holds that cannot be served in full, for the node's health.
+/// The parts of the log that cannot be served in full, for the node's health report.
 struct RegistryWarnings {
     enum Reason {
         case malformed(offset: Int64)
@@ -26,9 +26,9 @@ struct RegistryWarnings {
     private static let maxKeyBytes = 1_024
     private static let maxNamed = 10
 
-    /// Of all that were ever skipped.
+    /// The number of records that were ever skipped.
     private(set) var skippedCount = 0
-    /// The last record of each key that was skipped, until one of that key counts.
+    /// The last skipped record of each key, until a valid record of that key follows.
     private var skipped: [RegistryKey: [[UInt8]: String]] = [:]
     private var keys: [[UInt8]: RegistryKey] = [:]
     private var flawed: [SubjectVersion: String] = [:]
@@ -75,7 +75,7 @@ struct RegistryWarnings {
 
     mutating func forgetVersion(_ place: SubjectVersion) { flawed[place] = nil }
 
-    /// How many there are, and the first few; `faults` has what parsing the versions has found.
+    /// The number of warnings and the first few; `faults` has the errors from parsing the versions.
     func summary(
         of state: RegistryState,
         faults: [SubjectVersion: String]

@@ -5,7 +5,7 @@ package struct SchemaAdmission: Sendable, Hashable {
     /// How the subject that has the schema is named.
     package enum Subject: Sendable {
         case topicKey, topicValue, record, topicRecord
-        /// Whatever its name, which is in `topic` with its context.
+        /// The target of an alias, whatever its name; `topic` holds the name with its context.
         case aliasTarget
     }
 
@@ -25,7 +25,7 @@ package struct SchemaAdmission: Sendable, Hashable {
         (self.context, self.identifier) = (context, identifier)
     }
 
-    /// What admits the same records if the topic's subject is one of `aliases`.
+    /// The admission of the alias's target, if the topic's subject is one of `aliases`.
     package func following(_ aliases: [String: String]) -> Self? {
         guard !aliases.isEmpty, subject == .topicKey || subject == .topicValue else { return nil }
         let name = topic + (subject == .topicKey ? "-key" : "-value")
@@ -57,7 +57,7 @@ extension StoredVersion {
     }
 }
 
-/// The admissions of the subjects that aliases stand for.
+/// The admissions of the subjects that are targets of aliases.
 struct AliasAdmissions {
     private var published: Set<SchemaAdmission> = []
     private var revision = 0

@@ -1,7 +1,8 @@
 import JSONParsing
 import Schemas
 
-/// A request's schema in its subject: which version has it, and whether it may be the next.
+/// A request's schema in its subject: finds the version that has it, and checks it as the next
+/// version.
 struct SchemaCandidate {
     let subject: String
     /// With the text, the metadata and the rules as they were sent.
@@ -9,13 +10,13 @@ struct SchemaCandidate {
     /// The text that would be stored.
     let text: String
     let config: RegistryConfig
-    /// Those that are not deleted, oldest first.
+    /// The subject's versions that are not deleted, oldest first.
     let versions: [StoredVersion]
     /// The content, with the latest version's metadata and rules where it has none.
     ///
     /// Clients apply the rules, such as encryption: a version must not lose them by omission.
     private let inheriting: SchemaContent
-    /// Of the text as it was sent, and as it would be stored.
+    /// The fingerprints of the text as it was sent, and as it would be stored.
     private let fingerprints: [[UInt8]]
     private let settings: RegistrySettings
     private let index: SchemaIndex
@@ -44,7 +45,7 @@ struct SchemaCandidate {
         )
     }
 
-    // MARK: Versions that have it
+    // MARK: Matching versions
 
     /// The version of the subject that the request means.
     ///
@@ -61,7 +62,8 @@ struct SchemaCandidate {
         let inherited = inheriting.annotations
         func best(of all: [StoredVersion]) -> StoredVersion? {
             if needsConfig, config.addsAnnotations { return all.last(where: next.finds) }
-            // Release 0.3.0 gave this one: with another, its producers might stop encrypting.
+            // Release 0.3.0 returned this version; with another, its producers might stop
+            // encrypting.
             let newest = all.last { isPlain || $0.content.annotations == inherited }
             if let rules = newest?.content.ruleSet, RuleSet.mayEncrypt(rules) { return newest }
             return all.last { $0.content.annotations == sent } ?? all.last(where: sent.finds)
@@ -83,7 +85,8 @@ struct SchemaCandidate {
         return try !equalVersions(of: subject).contains { $0.place == version.place }
     }
 
-    /// Those that have a Protobuf schema as release 0.3.0 or Confluent's registry printed it.
+    /// The versions that have the Protobuf schema as release 0.3.0 or Confluent's registry printed
+    /// it.
     private func versionsInFormerForms() throws(RegistryError) -> [StoredVersion] {
         guard content.type == SchemaType.protobuf.rawValue, state.subjects[subject] != nil else {
             return []
@@ -94,14 +97,15 @@ struct SchemaCandidate {
         return try index.versions(like: fingerprints, of: subject, in: state)
     }
 
-    /// Whatever their metadata and rules; with `nil`, of all subjects in the context.
+    /// The versions with an equal schema, ignoring metadata and rules; `nil` searches the whole
+    /// context.
     func equalVersions(of subject: String?) throws(RegistryError) -> [StoredVersion] {
         let context = QualifiedSubject(self.subject).context
         return try index.versions(like: fingerprints, of: subject, in: state)
             .filter { $0.place.context == context }
     }
 
-    /// Those that refer to types which the request writes out, as generated classes do.
+    /// The versions that reference types which the request inlines, as generated classes do.
     private func versionsWithReferences() throws(RegistryError) -> [StoredVersion] {
         guard content.type == SchemaType.avro.rawValue,
             state.subjects[subject]?.values.contains(where: { !$0.content.references.isEmpty })
@@ -142,8 +146,8 @@ struct SchemaCandidate {
         return next
     }
 
-    /// A malformed part is refused wherever it comes from: passed on it would break the clients,
-    /// and left out it might end an encryption.
+    /// Refuses a malformed part from any origin: keeping it would break clients, and dropping it
+    /// might end encryption.
     private func merged<Annotation: SchemaAnnotation>(
         _: Annotation.Type,
         _ own: (name: String, json: ExactJSON?, isInherited: Bool),
@@ -174,7 +178,7 @@ struct SchemaCandidate {
 
     // MARK: Checks
 
-    /// Refuses what only a schema that the subject already has may contain.
+    /// Refuses content that is allowed only in a schema that the subject already has.
     func validate() throws(RegistryError) {
         guard try equalVersions(of: subject).isEmpty else { return }
         for reference in content.references where state.aliases[reference.target.subject] != nil {

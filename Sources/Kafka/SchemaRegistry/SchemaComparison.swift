@@ -23,7 +23,7 @@ extension SchemaIndex {
         )
         let verdicts = findings.verdicts[question] ?? [:]
         let versions = level.isTransitive ? all : all.suffix(1)
-        // The newest version that does not agree decides, once all newer ones are known to agree.
+        // The newest incompatible version decides, once all newer ones are known to be compatible.
         var missing: [SchemaSource] = []
         for version in versions.reversed() {
             let name = "version \(version.place.version)"
@@ -56,7 +56,8 @@ extension SchemaIndex {
         throw need(comparison(of: question, with: missing, level, policy, limits))
     }
 
-    /// It holds two parsed schemas at a time, and ends at the first of `earlier` that does not agree.
+    /// The job holds two parsed schemas at a time, and ends at the first incompatible one in
+    /// `earlier`.
     private func comparison(
         of question: SchemaFindings.Question,
         with earlier: [SchemaSource],

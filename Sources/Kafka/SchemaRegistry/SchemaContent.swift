@@ -3,11 +3,11 @@ import Cryptography
 import JSONParsing
 import Schemas
 
-/// What an id names.
+/// The content that a schema id identifies.
 struct SchemaContent {
     struct Reference {
         let name: String
-        /// As it was written; without a context it is in that of the schema.
+        /// The subject as written; without a context it is in the schema's context.
         var subject: String
         var target: SubjectVersion
     }
@@ -78,7 +78,7 @@ struct SchemaContent {
         return HashFunction.sha256.hash(ByteSlice(type + listed + form))
     }
 
-    /// Those by which the index finds a stored version.
+    /// The fingerprints by which the index finds a stored version.
     func fingerprints(of schema: Schema) -> [[UInt8]] {
         let writtenOut = references.isEmpty ? nil : writtenOutFingerprint(of: schema)
         return [fingerprint(of: schema), writtenOut].compactMap { $0 }
@@ -99,7 +99,7 @@ struct SchemaContent {
         return guid(endingIn: hashedMetadata + hashedRules + salt)
     }
 
-    /// That of release 0.3.0, which differs only if there are metadata or rules.
+    /// The GUID that release 0.3.0 computed, which differs only if there are metadata or rules.
     var formerGUID: SchemaGUID? {
         guard metadata != nil || ruleSet != nil else { return nil }
         let both = ExactJSON.array([metadata ?? .null, ruleSet ?? .null])

@@ -1,8 +1,8 @@
 import Schemas
 
-/// What decisions ask of parsed schemas.
+/// The queries that decisions make on parsed schemas.
 ///
-/// A call that finds no answer among the request's findings asks for a job, and throws.
+/// A call whose result is not among the request's findings requests a job, and throws.
 extension SchemaIndex {
     /// The text that would be stored, and the fingerprints of it and of the text as it is.
     func form(
@@ -28,9 +28,9 @@ extension SchemaIndex {
         }
     }
 
-    /// What `body` makes of the parsed schema, on another thread.
+    /// The result of `body` on the parsed schema, computed on another thread.
     ///
-    /// Within one request, `name` and `content` must determine it.
+    /// Within one request, `name` and `content` must determine the result.
     func derive<Value: Sendable>(
         _ name: String,
         from content: SchemaContent,

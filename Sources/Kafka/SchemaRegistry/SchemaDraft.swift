@@ -4,9 +4,9 @@ import Schemas
 /// What the body of a registration, a look-up, a test or a change of tags asks for.
 struct SchemaDraft {
     enum Version: Equatable {
-        /// Any that has the schema, or else the next.
+        /// Any version that has the schema, or else the next version.
         case any
-        /// The latest if it has the schema, or else the next.
+        /// The latest version if it has the schema, or else the next version.
         case latest
         case exactly(Int32)
     }
@@ -110,7 +110,7 @@ struct SchemaDraft {
         return content
     }
 
-    /// Whether `stored` may be the answer.
+    /// Whether `stored` may be returned for this draft.
     func accepts(_ stored: StoredVersion, latest: StoredVersion?) -> Bool {
         guard !stored.isDeleted, id ?? stored.id == stored.id,
             stored.guids.contains(guid ?? stored.guid)

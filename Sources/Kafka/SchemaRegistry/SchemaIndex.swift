@@ -11,29 +11,29 @@ final class SchemaIndex {
     }
 
     let cache: ParsedSchemas
-    /// Those of the request that is being decided.
+    /// The findings of the request that is being decided.
     var findings = SchemaFindings()
     /// The jobs that this request has asked for.
     var needed: [SchemaJob] = []
-    /// Since they were last taken; several versions may admit the same.
+    /// The changes since they were last taken; several versions may have the same admission.
     var admissionChanges: [(admission: SchemaAdmission, count: Int)] = []
     /// Why a version does not parse, or why clients may misread it.
     private(set) var faults: [SubjectVersion: String] = [:]
-    /// Of the versions whose references exist.
+    /// The sources of the versions whose references exist.
     private var sources: [SubjectVersion: SchemaSource] = [:]
-    /// During an update: one that turns out equal is kept, with its summary.
+    /// The old sources during an update; one that turns out equal is kept, with its summary.
     private var replaced: [SubjectVersion: SchemaSource] = [:]
     private var entries: [SubjectVersion: Entry] = [:]
     private var byFingerprint: [[UInt8]: Set<SubjectVersion>] = [:]
     private var pending: [String: Set<Int32>] = [:]
-    /// Those of `pending`, the newest last, among others that no longer are.
+    /// The versions in `pending`, the newest last, mixed with some that are indexed already.
     private var queues: [SchemaJob.Kind: [SubjectVersion]] = [:]
 
     init(cacheBytes: Int) { cache = ParsedSchemas(textBytes: cacheBytes) }
 
     var hasPending: Bool { !pending.isEmpty }
 
-    /// The error ends the decision; one that goes on regardless is dropped all the same.
+    /// The returned error ends the decision; a decision that ignores it is dropped anyway.
     func need(_ job: SchemaJob) -> RegistryError {
         needed.append(job)
         return RegistryError(.store, "The request needs a job of the kind \(job.kind.rawValue).")
@@ -87,7 +87,8 @@ final class SchemaIndex {
 
     func update(_ touched: [SubjectVersion], in state: RegistryState) {
         guard !touched.isEmpty else { return }
-        // A source holds those of its references, and one that was missing may have come.
+        // A source holds the sources of its references, and a missing reference may have been
+        // added.
         var (stale, left) = (Set<SubjectVersion>(), touched)
         while let place = left.popLast() {
             if stale.insert(place).inserted { left += state.referrers[place] ?? [] }

@@ -2,7 +2,7 @@
 ///
 /// It reads nothing of the registry's state, so it may run on any thread while that changes.
 package struct SchemaJob: Sendable {
-    /// Each has a worker of its own, so that a job waits only for others of its kind.
+    /// Each kind has its own worker, so that a job waits only for others of its kind.
     package enum Kind: String, Sendable, CaseIterable {
         case smallParse = "parse"
         case largeParse = "parse-large"
@@ -19,14 +19,14 @@ package struct SchemaJob: Sendable {
     package let run: @Sendable () -> Void
 }
 
-/// How far a decision has come.
+/// The outcome of one attempt at a decision.
 package enum RegistryStep<Value: Sendable>: Sendable {
     case done(Value)
     /// Run them one after the other, and decide again.
     case needs([SchemaJob])
 }
 
-/// What the jobs of one request have found, each under exactly what it depends on.
+/// The results of one request's jobs, each keyed by exactly the inputs that it depends on.
 package final class SchemaFindings: @unchecked Sendable {
     // Unchecked: a request's decisions and jobs never run at the same time.
 

@@ -42,7 +42,7 @@ struct SchemaLookup {
                 .filter { state[$0]?.guids.contains(guid) == true }
             guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema not found") }
             let version = try visible(among: places)
-            // A GUID is made from the text, so it says which of an id's schemas it means.
+            // A GUID is derived from the text, so it selects one of an id's schemas.
             let isClear = ids.count == 1 && !state.conflicts.contains(ids[0])
             guard
                 isClear
@@ -111,10 +111,11 @@ struct SchemaLookup {
         )
     }
 
-    /// For a record of a topic, whose writer's context is not known.
+    /// Refuses an ambiguous id in a topic's record, whose writer's context is unknown.
     ///
-    /// The API prefers the default context, as Confluent's clients expect. This refuses to choose
-    /// among those in which the topic's subject has the id, or if it has it in none, among all.
+    /// The API prefers the default context, as Confluent's clients expect. This check refuses to
+    /// choose among the contexts in which the topic's subject has the id, or among all contexts if
+    /// it has the id in none.
     func requireOneContext(of id: Int32, subject: String) throws(RegistryError) {
         guard !QualifiedSubject.namesContext(subject) else { return }
         let all = state.contexts.flatMap { state.holders[ContextID(context: $0, id: id)] ?? [] }
@@ -135,7 +136,7 @@ struct SchemaLookup {
         orElse others: [SubjectVersion] = []
     ) throws(RegistryError) -> StoredVersion {
         let seen = [places, others].lazy.joined().filter { access.sees($0.subject) }
-        // Of a subject's versions with one id, the one that is not deleted.
+        // Among a subject's versions with one id, prefer the one that is not deleted.
         guard let place = seen.first(where: { state[$0]?.isDeleted == false }) ?? seen.first,
             let version = state[place]
         else {

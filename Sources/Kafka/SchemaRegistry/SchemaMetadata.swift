@@ -1,8 +1,9 @@
 import JSONParsing
 
-/// What a version has beside its text for clients to apply: its metadata, or its rule set.
+/// A version's metadata or rule set, which clients apply in addition to its text.
 ///
-/// It is stored as JSON, which in an adopted log, an import or a record of 0.3.0 may have any shape.
+/// It is stored as JSON, which may have any shape in an adopted log, an import or a record of
+/// 0.3.0.
 protocol SchemaAnnotation {
     static var errorKind: RegistryError.Kind { get }
 
@@ -10,12 +11,12 @@ protocol SchemaAnnotation {
 
     /// One spelling for equal values, which is Confluent's.
     var json: ExactJSON { get }
-    /// What it adds to the input of a GUID.
+    /// The bytes that the annotation adds to the input of a GUID.
     var hashed: [UInt8] { get }
 
-    /// With what `other` has, which wins where both have the same key or the same rule.
+    /// Merges in `other`, which wins where both have the same key or the same rule.
     func merging(_ other: Self) -> Self
-    /// The checks that a new one must pass, beyond its shape.
+    /// Runs the checks that a new annotation must pass, beyond its shape.
     func validate() throws(ShapeError)
 }
 

@@ -50,7 +50,7 @@ struct SchemaRegistration {
         return try SchemaCandidate(meant, in: subject, settings, index)
     }
 
-    /// A client may count Protobuf's messages otherwise than the text that it sends would be counted.
+    /// A client may index Protobuf's messages differently from the text that it sends.
     private func asCounted(_ sent: SchemaContent) throws(RegistryError) -> SchemaContent {
         guard sent.type == SchemaType.protobuf.rawValue else { return sent }
         let normalizes = request.flag("normalize")
@@ -274,7 +274,7 @@ struct SchemaRegistration {
         guid: SchemaGUID?,
         at place: SubjectVersion
     ) throws(RegistryError) -> StoredVersion {
-        // Ids are the whole cluster's: one that was deleted may still be in any topic's records.
+        // Ids are cluster-wide: a deleted one may still be in any topic's records.
         try access.require(.alter, subject: nil)
         guard state[place].map({ $0.id == id }) ?? true else {
             throw RegistryError(

@@ -2,9 +2,10 @@ import Glibc
 import Schemas
 import Synchronization
 
-/// A schema's text with those of its references: all that parsing it needs.
+/// A schema's text with the sources of its references: all the input that parsing needs.
 ///
-/// Equal sources parse alike, so what was found for one holds whatever else changes in the registry.
+/// Equal sources parse alike, so a result for one stays valid whatever else changes in the
+/// registry.
 final class SchemaSource: Hashable, Sendable {
     /// What the index keeps of a parsed schema.
     struct Summary {
@@ -14,7 +15,7 @@ final class SchemaSource: Hashable, Sendable {
     }
 
     static let longestChain = 100
-    /// What a schema counts for besides its text.
+    /// The bytes charged per schema in addition to its text.
     private static let overhead = 256
 
     let content: SchemaContent
@@ -35,7 +36,7 @@ final class SchemaSource: Hashable, Sendable {
             Self.overhead + content.text.utf8.count
             + Self.bytes(of: references, upTo: SchemaJob.smallBytes)
         var (text, hasher) = (content.text, Hasher())
-        // Reads wait for this, so of a large text only the length and the start count.
+        // Reads wait for this hash, so it covers only the length and the start of a large text.
         text.withUTF8 {
             hasher.combine($0.count)
             hasher.combine(
@@ -50,7 +51,8 @@ final class SchemaSource: Hashable, Sendable {
 
     var isSmall: Bool { size <= SchemaJob.smallBytes }
 
-    /// Of the sources and all that they refer to, each counted once; it stops beyond `limit`.
+    /// The size of the sources and all their references, each counted once; counting stops beyond
+    /// `limit`.
     static func bytes(of sources: [SchemaSource], upTo limit: Int = .max) -> Int {
         var (left, seen, bytes) = (sources, Set<ObjectIdentifier>(), 0)
         while bytes <= limit, let next = left.popLast() {

@@ -7,17 +7,18 @@ struct StoredVersion {
     let place: SubjectVersion
     let id: Int32
     let guid: SchemaGUID
-    /// What Confluent's registry computes for a record that states no GUID, if `guid` is another.
+    /// The GUID that Confluent's registry computes for a record without one, if it differs from
+    /// `guid`.
     private var confluentGUID: SchemaGUID?
     let content: SchemaContent
     var isDeleted = false
-    /// Of its record, in milliseconds.
+    /// The timestamp of the version's record, in milliseconds.
     var timestamp: Int64?
     /// The `seq` of a record that Redpanda wrote.
     var sequence: Int64?
     /// Members of its record that mean nothing here, kept for when it is written again.
     private var others: Members = []
-    /// What it takes in memory, with its entries in the indexes.
+    /// The memory that the version uses, with its entries in the indexes.
     private(set) var byteCount = 0
 
     private static let memberNames =
@@ -50,7 +51,7 @@ struct StoredVersion {
 
     var contextID: ContextID { ContextID(context: place.context, id: id) }
 
-    /// All that find it.
+    /// All GUIDs that identify the version.
     var guids: [SchemaGUID] { [guid] + (confluentGUID.map { [$0] } ?? []) }
 
     var members: Members {

@@ -89,7 +89,7 @@ package enum CompatibilityLevel: String, Sendable, CaseIterable {
         return []
     }
 
-    /// What is compatible with `earlier` at this level, but may give wrong values.
+    /// The changes from `earlier` that are compatible at this level, but may give wrong values.
     package func risks(
         of new: Schema,
         against earlier: Schema,

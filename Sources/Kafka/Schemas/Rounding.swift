@@ -1,4 +1,4 @@
-/// What a JSON number loses as a `float` or a `double`.
+/// The precision that a JSON number loses as a `float` or a `double`.
 enum Rounding {
     case exact
     /// A fraction became the nearest value, as 0.1 must.

@@ -42,7 +42,7 @@ package struct SchemaReference: Sendable {
     }
 }
 
-/// What other schemas need of a schema.
+/// The parts of a schema that the schemas referencing it need.
 ///
 /// Avro and JSON Schema parse the text again. Their parsed forms include those of all references,
 /// so keeping them would make the memory of a chain grow with the square of its length.
@@ -166,12 +166,12 @@ package final class Schema: Sendable {
         return all
     }
 
-    /// What a registry stores and returns.
+    /// The text that a registry stores and returns.
     ///
     /// Parsing it gives the same schema.
     package var text: String { parsed.text }
 
-    /// What a registry stores with `normalize=true`.
+    /// The text that a registry stores with `normalize=true`.
     package var normalizedText: String { parsed.normalizedText }
 
     /// Equal for schemas of one type that differ only in spelling.

@@ -1,4 +1,4 @@
-/// What each format implements.
+/// The operations that each schema format implements.
 ///
 /// `Schema` documents the members, and checks the sizes of input and output.
 protocol SchemaFormat: Sendable {

@@ -57,7 +57,7 @@ package enum SchemaIdentifier: Sendable, Hashable {
         }
     }
 
-    /// What precedes a payload, or begins a header's value.
+    /// The bytes that precede a payload, or begin a header's value.
     package var bytes: [UInt8] {
         switch self {
         case .id(let id): [0] + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: id >> $0) }

@@ -1,12 +1,12 @@
-/// What a comparison of recursive schemas knows about pairs of their parts.
+/// Caches the verdicts on pairs of parts during a comparison of recursive schemas.
 ///
-/// A pair counts as compatible while it is being compared. If it then is not, all that was
-/// concluded in the meantime is forgotten, since it may rest on that assumption.
+/// A pair is assumed compatible while it is being compared. If it turns out not to be, all verdicts
+/// reached in the meantime are forgotten, since they may rest on that assumption.
 struct Verdicts<Pair: Hashable> {
     private var known: [Pair: [Incompatibility]] = [:]
     private var compatible: [Pair] = []
 
-    /// Of an incompatible pair, only the first reason is kept.
+    /// Only the first reason of an incompatible pair is kept.
     subscript(pair: Pair) -> [Incompatibility]? { known[pair] }
 
     /// Returns the mark for `finish`.
@@ -32,7 +32,8 @@ extension [Incompatibility] {
         self = [Incompatibility(rule: rule, path: "/", reason: reason)]
     }
 
-    /// Adds those of a part, or with `component` those of a field, as far as they are reported.
+    /// Adds the incompatibilities of a part, or with `component` of a field, up to the reporting
+    /// limit.
     mutating func add(
         _ found: [Incompatibility],
         within component: String? = nil,

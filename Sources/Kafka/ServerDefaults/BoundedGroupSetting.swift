@@ -14,9 +14,9 @@ package struct BoundedGroupSetting: Sendable, Hashable {
     package let family: Family
     package let suffix: String
     package let defaults: Values
-    /// What the value and its bounds may be set to.
+    /// The range of the value and of its bounds.
     package let range: ClosedRange<Int>
-    /// What it is called in the description of its bounds.
+    /// The setting's name in the description of its bounds.
     package let noun: String
     package let help: String
 

@@ -6,7 +6,7 @@ import KafkaProtocol
 package struct DeadLetter: Sendable {
     package enum Content: Sendable {
         case copy(TopicProducer.Message, source: TopicPartition)
-        /// It can never be sent back, for this reason.
+        /// The letter can never be requeued, for this reason.
         case unusable(String)
     }
 
@@ -15,7 +15,7 @@ package struct DeadLetter: Sendable {
     package let offset: Int64
     /// When it was written, in milliseconds since 1970.
     package let timestamp: Int64
-    /// These are `nil` if the record does not say.
+    /// This and the following fields are `nil` if the record lacks their header.
     package let group: String?
     package let origin: TopicPartition?
     package let originOffset: Int64?
@@ -40,8 +40,8 @@ package struct DeadLetter: Sendable {
         value: ByteSlice?,
         headers: [Record.Header]
     ) {
-        // A letter that was made of another has the headers of both, and its own last. Those before
-        // a separator are a producer's.
+        // A letter made from another letter has the headers of both, with its own last. Headers
+        // before a separator are a producer's.
         let brokers = headers[
             (headers.lastIndex { $0.key == Self.headerPrefix + "separator" } ?? 0)...
         ]
@@ -74,11 +74,11 @@ package struct DeadLetter: Sendable {
         content = .copy(message, source: source)
     }
 
-    /// Where it is sent back to; `nil` if it cannot be.
+    /// The partition that the letter is requeued to; `nil` if it is unusable.
     package var source: TopicPartition? {
         if case .copy(_, let source) = content { source } else { nil }
     }
 
-    /// A record that names no group counts as a letter of each, so that it is reported.
+    /// A record that names no group counts as a letter of every group, so that it is reported.
     package func belongs(to group: String) -> Bool { (self.group ?? group) == group }
 }

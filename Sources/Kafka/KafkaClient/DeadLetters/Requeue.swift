@@ -2,23 +2,24 @@ import Bytes
 import Compression
 import KafkaProtocol
 
-/// Sends a share group's dead letters back, for the command and for the console.
+/// Sends a share group's dead letters back to their topics, for the command and for the console.
 ///
-/// A position is committed only after all letters before it are dealt with.
+/// A position is committed only after all earlier letters are sent or skipped.
 package final class Requeue {
     /// Why one letter cannot be sent back.
     package struct Refusal: Error, CustomStringConvertible {
         package let description: String
     }
 
-    /// What a run would do.
+    /// The result of a dry run.
     package struct Survey: Sendable {
-        /// By source topic, which a plan must show: whoever may write letters chooses it.
+        /// The counts per source topic; a plan must show them, since any writer of letters chooses
+        /// the topic.
         package var letters: [String: Int] = [:]
         package var unusable = 0
-        /// What was looked at.
+        /// The ranges that were examined.
         package var progress: [RequeueProgress] = []
-        /// False if the transport has ended it early.
+        /// False if the transport stopped the survey early.
         package var isComplete = true
     }
 
@@ -26,11 +27,11 @@ package final class Requeue {
         /// The letters that their topics have acknowledged, by topic.
         package var sent: [String: Int] = [:]
         package var passedOverCount = 0
-        /// The first hundred of those, as sentences.
+        /// The first hundred skipped letters, as sentences.
         package var passedOver: [String] = []
         /// The letters that their topics have refused; each stops its partition.
         package var stops: [(partition: TopicPartition, offset: Int64, error: any Error)] = []
-        /// False if the transport has ended it early.
+        /// False if the transport stopped the run early.
         package var isComplete = true
     }
 
@@ -48,7 +49,7 @@ package final class Requeue {
     private let skipsMissing: Bool
     private let transport: any RequeueTransport
 
-    /// With `skipsMissing`, letters whose topic is deleted are passed over.
+    /// With `skipsMissing`, letters whose topic is deleted are skipped.
     package init(_ group: String, skipsMissing: Bool, over transport: any RequeueTransport) {
         self.group = group
         self.skipsMissing = skipsMissing
@@ -58,7 +59,8 @@ package final class Requeue {
     /// The consumer group that holds the positions.
     package static func progressGroup(of group: String) -> String { "chronik-requeue-" + group }
 
-    /// Each ends where its partition ends now, so a record that fails again waits for the next run.
+    /// Each range ends at its partition's current end, so a record that fails again waits for the
+    /// next run.
     package func progress(in partitions: [TopicPartition]) async throws -> [RequeueProgress] {
         let commits = try await transport.commits(of: Self.progressGroup(of: group), in: partitions)
         let bounds = try await transport.bounds(of: partitions)
@@ -123,7 +125,7 @@ package final class Requeue {
         return letter
     }
 
-    /// Sends it also if it is done already; a later run leaves it out.
+    /// Sends one letter, even if it was sent before; a later run skips it.
     package func run(_ letter: DeadLetter, in progress: RequeueProgress) async throws {
         guard let after = progress.adding(letter.offset) else {
             throw Refusal(
@@ -150,7 +152,7 @@ package final class Requeue {
         return (letters.filter { $0.belongs(to: group) && !progress.isDone($0.offset) }, next)
     }
 
-    /// Returns the offset of the first letter that is not dealt with, if there is one.
+    /// Returns the offset of the first letter that was neither sent nor skipped, if there is one.
     private func send(_ letters: ArraySlice<DeadLetter>, of place: TopicPartition) async -> Int64? {
         var rest = letters
         while let first = rest.first {
@@ -172,7 +174,7 @@ package final class Requeue {
         return nil
     }
 
-    /// Removes the letters that are dealt with.
+    /// Removes the letters that were sent or skipped from `letters`.
     private func send(
         _ letters: inout ArraySlice<DeadLetter>,
         to source: TopicPartition,
@@ -184,7 +186,7 @@ package final class Requeue {
             while let letter = letters.popFirst() { passOver(letter, of: place, "\(missing)") }
             return
         }
-        // A topic that was made anew may have fewer partitions.
+        // A recreated topic may have fewer partitions.
         let target = TopicPartition(topic: source.topic, partition: source.partition % count)
         var (maxCount, compressors) = (letters.count, Self.compressors[...])
         while !letters.isEmpty, !isStopped(), let compressor = compressors.first {
@@ -209,7 +211,7 @@ package final class Requeue {
         }
     }
 
-    /// At least the first.
+    /// The leading letters that fit in one batch, and at least the first.
     private static func batch(of letters: ArraySlice<DeadLetter>) -> [TopicProducer.Message] {
         var (batch, bytes) = ([TopicProducer.Message](), 0)
         for letter in letters {

@@ -10,9 +10,9 @@ package struct RequeueProgress: Sendable, Equatable {
     private static let prefix = "sent:"
 
     package let partition: TopicPartition
-    /// From the first letter that is not dealt with to where a run ends.
+    /// From the first letter that is neither sent nor skipped to the end of the run.
     package private(set) var rest: Range<Int64>
-    /// None is before `rest`.
+    /// The letters that were sent individually; none is before `rest`.
     private var sentAlone: Set<Int64> = []
 
     package init(
@@ -21,7 +21,7 @@ package struct RequeueProgress: Sendable, Equatable {
         _ commit: RequeueTransport.Commit?
     ) {
         (self.partition, rest) = (partition, bounds)
-        // A position beyond the end is of an earlier topic of this name.
+        // A position beyond the end belongs to an earlier topic of this name.
         guard let commit, (0...max(0, bounds.upperBound)).contains(commit.offset) else { return }
         if commit.metadata.hasPrefix(Self.prefix) {
             var offset = commit.offset
@@ -36,7 +36,7 @@ package struct RequeueProgress: Sendable, Equatable {
         advance(to: commit.offset)
     }
 
-    /// Whether the letter was sent back, or passed over.
+    /// Whether the letter was sent back or skipped.
     package func isDone(_ offset: Int64) -> Bool {
         offset < rest.lowerBound || sentAlone.contains(offset)
     }

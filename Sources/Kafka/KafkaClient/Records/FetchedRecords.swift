@@ -11,7 +11,7 @@ package struct FetchedRecords {
     private let end: Int64
     private let partition: TopicPartition
     private var rest: ByteSlice
-    /// Those that begin after the batches read so far, the first one last.
+    /// The aborted transactions that begin after the batches read so far, in reverse order.
     private var upcomingAborts: [FetchResponse.AbortedTransaction] = []
     private var abortedProducers: Set<Int64> = []
 

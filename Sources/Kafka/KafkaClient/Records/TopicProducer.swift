@@ -13,7 +13,7 @@ package final class TopicProducer {
         package var key: ByteSlice?
         package var value: ByteSlice?
         package var headers: [(key: String, value: ByteSlice?)] = []
-        /// `nil` to go by the key.
+        /// `nil` to partition by the key.
         package var partition: Int32?
         /// Milliseconds since 1970; `nil` for the time of sending.
         package var timestamp: Int64?
@@ -26,15 +26,16 @@ package final class TopicProducer {
 
     private struct Lane {
         var waiting: ArraySlice<Message> = []
-        /// Holds the first of `waiting`.
+        /// Contains the first messages of `waiting`.
         var batch: RecordBatch?
         var sequence: Int32 = 0
         var retry = RetryWindow()
     }
 
-    /// Uncompressed; a batch ends with the record that passes it, so most topics take it.
+    /// The uncompressed size; a batch ends with the record that exceeds it, so most topics accept
+    /// the batch.
     private static let batchBytes = 256 << 10
-    /// Kafka calls a topic unknown while it creates it, and also if it never will.
+    /// Kafka reports a topic as unknown while it creates it, and also if it never will.
     private static let creationTimeout = Int64.seconds(2)
 
     package let partitionCount: Int32
@@ -48,7 +49,7 @@ package final class TopicProducer {
     private let identity: ProducerIdentity
     private var lanes: [Int32: Lane] = [:]
     private var maxBatchRecords = Int.max
-    /// Takes the records without a key, until it has had a batch's worth.
+    /// The partition for records without a key, until it has received a full batch.
     private var sticky: (partition: Int32, bytes: Int)
 
     /// Has the topic created if the broker does that, and gets a producer id.

@@ -22,9 +22,9 @@ package final class TopicReader {
     /// Short, because a round lasts until its last leader has responded.
     private static let idleWaitMilliseconds: Int32 = 200
 
-    /// Where each partition goes on, also one that is read to its end.
+    /// The next offset of each partition, including those that are read to their end.
     ///
-    /// It moves once a fetch has been handled whole.
+    /// It advances once a fetch has been handled completely.
     package private(set) var positions: [TopicPartition: Int64] = [:]
     private let cluster: ClusterClient
     private let isReadCommitted: Bool
@@ -164,7 +164,7 @@ package final class TopicReader {
 
     private func request(_ partitions: [TopicPartition]) -> FetchRequest {
         var request = FetchRequest()
-        // They take turns at the front, so that full responses starve none.
+        // Partitions take turns at the front, so that full responses starve none.
         let first = round % partitions.count
         for id in partitions[first...] + partitions[..<first] {
             if request.topics.last?.topic != id.topic {

@@ -28,7 +28,8 @@ package final class ShareConsumer {
         package let batches: ByteRope
         fileprivate let session: ShareSession
 
-        /// Accepts the acquired offsets below `end`; a later poll, or closing, tells the leader.
+        /// Accepts the acquired offsets below `end`; the next poll or close sends the
+        /// acknowledgement.
         ///
         /// Call it at most once, and before the next poll.
         package func accept(below end: Int64 = .max) {

@@ -16,7 +16,7 @@ final class ShareSession {
     private let connection: BrokerConnection
     private let outcomes: ShareOutcomes
     private var epoch: Int32 = 0
-    /// Goes with the next request.
+    /// The acknowledgements to send with the next request.
     private var accepted: Accepted = [:]
 
     init(
@@ -127,7 +127,7 @@ final class ShareSession {
     }
 }
 
-/// What became of the offsets that a share consumer has accepted.
+/// The outcomes of the offsets that a share consumer has accepted.
 package final class ShareOutcomes {
     package private(set) var confirmed = 0
     /// The group may deliver these again.

@@ -44,7 +44,7 @@ struct AvroDecimal {
         self.init(isNegative: isNegative, digits: digits, scale: scale)
     }
 
-    /// As few as hold the number.
+    /// The shortest two's complement encoding of the number.
     var bytes: [UInt8] {
         let magnitude = [0] + Self.convert(digits, from: 10, to: 256)
         let all = isNegative ? Self.negated(magnitude) : magnitude

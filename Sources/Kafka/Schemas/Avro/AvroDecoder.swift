@@ -3,7 +3,7 @@ import Platform
 
 /// Turns Avro's binary encoding into its JSON encoding, with decimals as numbers.
 struct AvroDecoder {
-    /// Later ones are not noted.
+    /// Times beyond this number are not recorded.
     private static let maxTimes = 10_000
 
     private(set) var times: [AvroTime] = []
@@ -12,7 +12,7 @@ struct AvroDecoder {
     private var output = ""
     private var budget: Budget
     private var zeroWidthItems = 0
-    /// Of the field that is being decoded.
+    /// The logical type of the field that is being decoded.
     private var fieldMeaning: AvroLogicalType?
 
     init(_ payload: ArraySlice<UInt8>, definitions: [AvroDefinition], limits: SchemaLimits) {

@@ -28,7 +28,7 @@ struct AvroEncoder {
 
     private let definitions: [AvroDefinition]
     private var loss = Loss.none
-    /// Of the field that is being encoded.
+    /// The logical type of the field that is being encoded.
     private var fieldMeaning: AvroLogicalType?
     var budget: Budget
     private(set) var output: [UInt8] = []
@@ -234,7 +234,7 @@ struct AvroEncoder {
             output.removeSubrange(start...)
         }
         if let best {
-            // A number that is too much for the decimal is not rounded instead.
+            // A number that does not fit the decimal branch is not rounded into another branch.
             if let decimalFailure { throw decimalFailure }
             loss = best.loss
             return output += best.bytes

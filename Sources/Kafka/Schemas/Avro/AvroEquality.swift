@@ -1,4 +1,4 @@
-// What Avro's Java library keeps of a text, and so which texts are one type to it.
+// The parts of a text that Avro's Java library keeps, and so which texts it treats as one type.
 import JSONParsing
 
 extension AvroProperties {

@@ -1,7 +1,7 @@
 import Bytes
 import JSONParsing
 
-/// The logical types of `bytes` and `fixed`, whose bytes are not the text that a person means.
+/// The logical types of `bytes` and `fixed`, whose raw bytes are not meant to be read as text.
 enum AvroLogicalType: Sendable, Equatable, CustomStringConvertible {
     case decimal(precision: Int, scale: Int)
     /// Each value has its own scale.

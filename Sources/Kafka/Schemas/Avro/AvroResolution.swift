@@ -1,7 +1,7 @@
-/// The specification's "Schema Resolution", asked of every value that the writer allows.
+/// Applies the specification's "Schema Resolution" to every value that the writer allows.
 ///
-/// The verdicts are those of Java's library, except that a default must be one that its reader can use.
-/// Logical types are left to `AvroRisks`.
+/// The verdicts are those of Java's library, except that a default must be one that its reader can
+/// use. Logical types are left to `AvroRisks`.
 struct AvroResolution {
     private struct Pair: Hashable {
         let reader: Int

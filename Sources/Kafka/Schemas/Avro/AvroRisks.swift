@@ -4,7 +4,7 @@ import JSONParsing
 struct AvroRisks {
     private let readers: [AvroDefinition]
     private let writers: [AvroDefinition]
-    /// Its budget is also this one's.
+    /// Both share the resolution's budget.
     private var resolution: AvroResolution
     /// Each pair of definitions is reported at its first place only.
     private var seen: Set<[Int]> = []

@@ -2,7 +2,7 @@ import JSONParsing
 
 struct AvroSchema: SchemaFormat {
     let root: AvroType
-    /// Those of the references come first.
+    /// The definitions of the references come first.
     let definitions: [AvroDefinition]
     private let imported: Int
     let text: String

@@ -29,7 +29,7 @@ struct AvroTags {
         }
     }
 
-    /// Also those in the types of references.
+    /// Includes the entities in the types of references.
     func entities(_ budget: inout Budget) throws(SchemaError) -> [TaggedEntity] {
         var found: [TaggedEntity] = []
         for index in records {

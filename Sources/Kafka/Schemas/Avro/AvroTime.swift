@@ -7,7 +7,7 @@ struct AvroTime: Sendable, Equatable {
     /// A schema may give a type any number of attributes, and they are searched for each value.
     private static let searchedProperties = 16
 
-    /// Of the number's digits, in the JSON's UTF-8.
+    /// The range of the number's digits in the JSON's UTF-8.
     let range: Range<Int>
     private let value: Int64
     private let kind: Kind

@@ -17,7 +17,7 @@ indirect enum AvroType: Sendable {
 
     var isNull: Bool { if case .primitive(.null, _, _) = self { true } else { false } }
 
-    /// Tells the branches of a union apart, also in JSON.
+    /// The name that distinguishes the branches of a union, also in JSON.
     func label(in definitions: [AvroDefinition]) -> String {
         switch self {
         case .primitive(let primitive, _, _): primitive.rawValue
@@ -76,7 +76,8 @@ struct AvroField: Sendable {
     let order: String?
     let aliases: [String]
     var properties: AvroProperties
-    /// What its `bytes` or `fixed` stand for if only the field or its record says so.
+    /// The logical type of the field's `bytes` or `fixed`, if only the field or its record declares
+    /// it.
     let meaning: AvroLogicalType?
 
     /// The positions of the writer's fields that this one names, itself or by an alias.
@@ -104,7 +105,7 @@ struct AvroField: Sendable {
 }
 
 extension [String: Int] {
-    /// Of a field or a symbol; a name that is too long for one is not hashed.
+    /// The position of a field or a symbol; a name that is too long to be one is not hashed.
     func position(of name: String) -> Int? {
         name.utf8.count <= AvroParser.maxNameBytes ? self[name] : nil
     }

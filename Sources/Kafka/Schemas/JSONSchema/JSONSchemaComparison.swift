@@ -1,10 +1,10 @@
 import JSONParsing
 
-/// Shows, keyword by keyword, that a reader allows all that a writer allows.
+/// Proves, keyword by keyword, that a reader allows all that a writer allows.
 ///
-/// What it cannot show is incompatible.
+/// Whatever it cannot prove counts as incompatible.
 final class JSONSchemaComparison {
-    /// What is let pass although a reader may refuse a document.
+    /// Which changes are accepted although a reader may refuse a document.
     enum Tolerance {
         case exact
         /// As in Confluent's default policy: a required property may have a default, and the

@@ -1,6 +1,6 @@
-/// Settles what depends on the way from the root to a subschema.
+/// Resolves the references that depend on the path from the root to a subschema.
 ///
-/// A dynamic reference means the anchor of the outermost resource on that way. Each subschema is
+/// A dynamic reference means the anchor of the outermost resource on that path. Each subschema is
 /// copied for each such meaning, so that validation and comparison see only static references.
 struct JSONSchemaLinker {
     /// The subschemas of dynamic anchors, by name.

@@ -14,7 +14,7 @@ struct JSONSchemaOutline {
     }
 
     private var kind: Kind
-    /// What orders two branches of one kind, with texts as Java compares them.
+    /// The sort keys of two branches of one kind, with texts as Java compares them.
     private var annotations: [[UInt16]] = [[], [], []]
     private var details: [[UInt16]] = []
     /// With paths that begin at this subschema.

@@ -18,7 +18,7 @@ enum JSONSchemaDraft: Comparable {
 
 /// A value in a schema's document, which a `$ref` may point at.
 final class SchemaLocation {
-    /// What a subschema takes from those around it.
+    /// The context that a subschema inherits from the enclosing ones.
     struct Scope {
         var draft: JSONSchemaDraft
         var base: String

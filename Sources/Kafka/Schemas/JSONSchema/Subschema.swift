@@ -4,7 +4,7 @@ import Patterns
 
 /// The name of a property.
 ///
-/// Unlike `String`, it tells spellings in Unicode apart.
+/// Unlike `String`, it distinguishes canonically equivalent Unicode spellings.
 struct PropertyName: Sendable, Hashable {
     let text: String
 
@@ -236,7 +236,7 @@ struct Subschema: Sendable {
         position < prefixItems.count ? prefixItems[position] : items
     }
 
-    /// All that apply to a property, but for `unevaluatedProperties`.
+    /// All subschemas that apply to a property, except for `unevaluatedProperties`.
     func schemas(ofProperty name: String, _ budget: inout Budget) throws(SchemaError) -> [Int] {
         try budget.spend(reading: name)
         var found = properties[name].map { [$0] } ?? []

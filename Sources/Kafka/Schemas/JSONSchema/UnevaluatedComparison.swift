@@ -4,7 +4,7 @@
 /// the condition. One part of the writer that bounds the others suffices.
 struct UnevaluatedComparison {
     let comparison: JSONSchemaComparison
-    /// Without them, only `allOf` and `$ref` lead to the subschemas of the same value.
+    /// If false, only `allOf` and `$ref` lead to the subschemas of the same value.
     private var followsConditions = true
 
     init(comparison: JSONSchemaComparison) { self.comparison = comparison }
@@ -23,7 +23,7 @@ struct UnevaluatedComparison {
         try withRisks { way throws(SchemaError) in try way.compareOtherItems(reader, written) }
     }
 
-    /// What the writer always evaluates, the reader may evaluate only under a condition.
+    /// The reader may evaluate only conditionally what the writer always evaluates.
     private func withRisks(
         _ compare: (UnevaluatedComparison) throws(SchemaError) -> [Incompatibility]
     ) throws(SchemaError) -> [Incompatibility] {

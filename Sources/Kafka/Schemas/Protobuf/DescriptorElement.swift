@@ -36,7 +36,7 @@ struct DescriptorElement {
         }
     }
 
-    /// Of a `DescriptorProto`.
+    /// Whether a `DescriptorProto` is a map entry.
     var isMapEntry: Bool { get throws(ProtobufError) { try children(7).first?.number(7) == 1 } }
 
     /// The import of a `FileDescriptorProto` that has nothing but one `import public`.

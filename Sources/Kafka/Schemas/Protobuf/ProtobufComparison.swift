@@ -15,7 +15,7 @@ struct ProtobufComparison {
     private var found: [Incompatibility] = []
     private var pending: [Pair] = []
     private var seen: Set<Pair> = []
-    /// Only `risks()` looks for them.
+    /// Set only by `risks()`.
     private var riskFinder: ProtobufRisks?
 
     init(reader: ProtobufTypes, writer: ProtobufTypes, limits: SchemaLimits) {

@@ -1,6 +1,7 @@
 import CProtobuf
 
-/// What libprotobuf makes of a text or a descriptor; `cprotobuf.h` describes the parts.
+/// The result of compiling a text or a descriptor with libprotobuf; `cprotobuf.h` describes the
+/// parts.
 struct ProtobufCompilation {
     let text: String
     let normalizedText: String

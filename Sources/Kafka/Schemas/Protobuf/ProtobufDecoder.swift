@@ -222,7 +222,7 @@ struct ProtobufDecoder {
         try write("}")
     }
 
-    /// Of several values the last counts, and none is the zero.
+    /// The last of several values wins; without any, the zero value is written.
     private mutating func write(
         one field: ProtobufMember,
         _ values: [Value],
@@ -314,7 +314,7 @@ extension ProtobufKind {
         }
     }
 
-    /// Of an integer or a bool.
+    /// The text of an integer or a bool.
     fileprivate func text(of wide: UInt64) -> String {
         let bits = truncated(wide)
         return switch self {

@@ -1,6 +1,7 @@
 import CProtobuf
 
-/// What only Protobuf schemas have to say; docs/decisions/0110-protobuf-message-indexes.md has the reasons.
+/// Properties that only Protobuf schemas have; docs/decisions/0110-protobuf-message-indexes.md has
+/// the reasons.
 extension Schema {
     private var protobuf: ProtobufSchema? { parsed as? ProtobufSchema }
 

@@ -1,6 +1,6 @@
 /// Recognizes the texts that release 0.3.0 stored, whose indexes count every type.
 ///
-/// Stored records depend on the answer, so these rules never change, whatever the printer does.
+/// Stored records depend on the result, so these rules never change, whatever the printer does.
 enum ProtobufLayout {
     private typealias Line = ArraySlice<UInt8>
 
@@ -11,9 +11,11 @@ enum ProtobufLayout {
         ].map { Array($0.utf8)[...] }
     )
 
-    /// One statement a line, two spaces a level, fixed blank lines, full type names and no comments.
+    /// One statement per line, two spaces per level, fixed blank lines, full type names and no
+    /// comments.
     ///
-    /// The kind of line end and blank lines at the end do not count: an export may change them.
+    /// The kind of line ending and trailing blank lines are ignored, because an export may change
+    /// them.
     static func isOfRelease03(_ text: String) -> Bool {
         guard text.utf8.starts(with: #"syntax = "proto"#.utf8) else { return false }
         var (depth, blanks) = (0, 0)

@@ -91,7 +91,7 @@ struct ProtobufSchema: SchemaFormat {
         var set: [UInt8] = []
         for reference in references {
             guard var file = (reference.schema.parsed as? Self)?.descriptor else { continue }
-            // Of two names, the last counts.
+            // If the name occurs twice, the last one wins.
             file.append(field: 1, bytes: Array(reference.name.utf8))
             set.append(field: 1, bytes: file)
         }

@@ -36,7 +36,7 @@ struct ProtobufMember: Sendable {
         case oneof(String)
     }
 
-    /// An extension's is its full name in brackets.
+    /// For an extension, its full name in brackets.
     let name: String
     let jsonName: String
     let number: UInt32
@@ -102,7 +102,7 @@ struct ProtobufMessage: Sendable {
 }
 
 struct ProtobufEnum: Sendable {
-    /// Of aliases, the first.
+    /// The first name of each number, if it has aliases.
     var names: [Int32: String] = [:]
     var numbers: [String: Int32] = [:]
 }
