@@ -4,7 +4,7 @@ import KafkaProtocol
 import KafkaWire
 import NodeCore
 
-/// What a group's coordinator asks of a partition's leader.
+/// A request from a group's coordinator to a partition's leader.
 package struct ShareStateChange: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
         case start(ShareStart)
@@ -56,7 +56,7 @@ extension ShareStateChange.Action: BinaryCodable {
     }
 }
 
-/// How far a share group is in one partition.
+/// A share group's progress in one partition.
 package struct SharePartitionSummary: Sendable, Equatable, BinaryCodable {
     package var error: ErrorCode
     package var leaderEpoch: Int32 = -1
@@ -73,7 +73,7 @@ package struct SharePartitionSummary: Sendable, Equatable, BinaryCodable {
     package var deadLetters: Int64 = 0
     package var discarded: Int64 = 0
     package var expired: Int64 = 0
-    /// Of the batch with the oldest unsettled record, in milliseconds since 1970.
+    /// The timestamp of the batch with the oldest unsettled record, in milliseconds since 1970.
     package var oldestTimestamp: Int64?
 
     package init(error: ErrorCode) { self.error = error }

@@ -53,7 +53,8 @@ struct ShareStateServer: NodeCallHandler {
         request: Request<UInt64>.layout,
         response: .results(.pair(.anyErrorCode, SavedDelivery?.layout))
     )
-    /// Of the states in one response; the others are reported by their start offsets alone.
+    /// The limit for the states in one response; further ones are reported by their start offsets
+    /// alone.
     private static let maxProgressBytes = 4 << 20
     private static let searchTimeout = Int64.seconds(4)
 
@@ -76,7 +77,8 @@ struct ShareStateServer: NodeCallHandler {
 
     /// `nil` refuses the call.
     func change(_ request: Request<Change>) async -> [ErrorCode]? {
-        // So the first delivery follows the configuration that was set before the group started.
+        // Current metadata makes the first delivery follow the configuration set before the group
+        // started.
         guard let image = try? await metadata.linearizableImage(), image.featureLevel >= .level3
         else { return nil }
         return await metadata.loop.mapInTasks(request.items) {

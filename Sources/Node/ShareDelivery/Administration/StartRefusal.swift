@@ -4,7 +4,8 @@ import KafkaWire
 import LogStorage
 import Platform
 
-/// A partition has no room for another share group, whose members therefore get none of its records.
+/// A partition has no capacity for another share group, whose members therefore get none of its
+/// records.
 struct StartRefusal {
     static let maxGroupsPerPartition = 1_000
     /// The group's coordinator asks again every second, for as long as the group wants to start.
@@ -21,7 +22,8 @@ struct StartRefusal {
         memory: MemoryShare,
         now: Int64
     ) {
-        // Each partition may have a group, so that the backlog of some cannot keep all others out.
+        // Each partition may always have one group, so that some backlogs cannot keep all other
+        // groups out.
         guard table.groups[group] == nil, !table.groups.isEmpty else { return nil }
         let reason: String
         if table.groups.count >= Self.maxGroupsPerPartition {

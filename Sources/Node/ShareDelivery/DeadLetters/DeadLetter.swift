@@ -8,7 +8,7 @@ import Partitions
 struct DeadLetter {
     typealias Header = (key: String, value: ByteSlice?)
 
-    /// What the letters of one round have in common.
+    /// The settings that the letters of one round share.
     struct Format: Sendable {
         let source: TopicPartition
         let group: String
@@ -20,7 +20,7 @@ struct DeadLetter {
         var copiesRecords: Bool
         var copiesExpiredJobs: Bool
         let timestamp: Int64
-        /// What can reach the target's leader.
+        /// The largest batch that can be sent to the target's leader.
         var maxBatchBytes = RecordRules.longestBatch
         /// Release 0.3.0 requeues every letter with a key or a value, also an incomplete one.
         var isReadByOldReleases = false
@@ -53,7 +53,7 @@ struct DeadLetter {
 
     var key: ByteSlice?
     var value: ByteSlice?
-    /// The record's own.
+    /// The record's own headers.
     var headers: [Header] = []
     /// The broker's headers of a record that is a letter itself, the oldest first.
     var history: [Header] = []
@@ -71,7 +71,7 @@ struct DeadLetter {
     /// Whether the record is a letter that the target has had, or the last of a chain.
     func closesCircle(_ format: Format) -> Bool {
         guard !history.isEmpty else { return false }
-        // The first names the job's own topic, where it was not a letter.
+        // The first header names the job's own topic, where it was not a letter.
         let earlier = history.filter { $0.key == Self.topicHeader }.dropFirst()
         return format.source.topic == format.target || earlier.count + 1 >= Self.maxChain
             || earlier.contains { $0.value == ByteSlice(format.target) }
@@ -107,12 +107,12 @@ struct DeadLetter {
         builder.append(key: nil, value: nil, headers: headers + moved.map { ($0, $1) } + context)
     }
 
-    /// At least what the headers take in a record.
+    /// An upper bound for the bytes that the headers take in a record.
     static func byteCount(of headers: [Header]) -> Int {
         headers.reduce(0) { $0 + $1.key.utf8.count + ($1.value?.count ?? 0) + 10 }
     }
 
-    /// A batch of this letter alone; what the target cannot take is left out of both.
+    /// Returns a batch of this letter alone; parts too large for the target are removed from both.
     ///
     /// `origin` is the batch that the record came in.
     mutating func fit(from origin: RecordBatch?, _ format: Format) -> RecordBatch {
@@ -148,7 +148,8 @@ struct DeadLetter {
             ? plain : compressed
     }
 
-    /// The target's limit is for the job: neither our headers count, nor that our codec does worse.
+    /// The target's limit applies to the job: neither the broker's headers nor a worse compression
+    /// count.
     private static func limit(
         for origin: RecordBatch?,
         beside context: [Header],

@@ -1,13 +1,14 @@
 import KafkaProtocol
 
-/// One append to a dead-letter topic, and what follows from it once it is committed.
+/// One append to a dead-letter topic, and its effects once it is committed.
 struct DeadLetterBatch: Sendable {
     /// `nil` if none of the records needs a letter.
     var batch: RecordBatch?
     /// Whether it is one letter that, whole and uncompressed, may exceed the target's limit.
     var isOversized = false
     private(set) var settled: [ShareUpdate] = []
-    /// By the first offset of an unreadable batch, what its later letters say of its bytes.
+    /// By the first offset of an unreadable batch, the note with which later letters point to its
+    /// bytes.
     var preserved: [Int64: String] = [:]
     private(set) var incidents: [DeadLetterIncident: (firstOffset: Int64, count: Int)] = [:]
 

@@ -22,7 +22,7 @@ final class DeadLetterIncidents: Sendable {
     private let limiter: LogLimiter
     private let incomplete: Counter
     private let circles: Counter
-    /// When each warning ends; it has a timer exactly while it is here.
+    /// When each warning ends; a warning has a timer exactly while it has an entry.
     private let ends = Mutex<[DeadLetterIncident: Int64]>([:])
 
     init(_ environment: ShardEnvironment, clock: any Clock, metrics: MetricsRegistry) {

@@ -9,7 +9,7 @@ import Platform
 /// Builds the dead letters for the first records that are owed, in bounded memory and time.
 struct DeadLetterRound: ~Copyable {
     private static let batchBytes = 512 << 10
-    /// The round ends with the letter that passes one of these.
+    /// The round ends with the letter that exceeds one of these limits.
     private static let maxLetterBytes = 2 << 20
     private static let maxBatches = 64
     /// Bounds the memory for a record of nothing but empty headers.
@@ -23,7 +23,8 @@ struct DeadLetterRound: ~Copyable {
     private var finished: [DeadLetterBatch] = []
     private var current = DeadLetterBatch()
     private var builder: RecordBatchBuilder
-    /// Of the jobs in `builder`, so that their letters take no more of the disk than they must.
+    /// The codec of the jobs in `builder`, so that their letters take no more disk space than
+    /// needed.
     private var codec = Codec.none
     private var letterBytes = 0
 
@@ -74,7 +75,7 @@ struct DeadLetterRound: ~Copyable {
 
     // MARK: Reading
 
-    /// - Returns: What that has cost, in uncompressed bytes.
+    /// - Returns: The cost, in uncompressed bytes.
     private mutating func add(from data: DataBatch, _ decoder: RecordDecoder) -> Int {
         var (cost, failure) = (CodecWorker.bytesPerJob, String?.none)
         do {
@@ -141,7 +142,7 @@ struct DeadLetterRound: ~Copyable {
     ) {
         var walker = start
         var headers: [DeadLetter.Header] = []
-        // A letter has the broker's headers beside so many of its job's.
+        // A letter has the broker's headers in addition to up to `maxHeaders` of its job's.
         let limit = batch.holdsDeadLetters ? 2 * maxHeaders : maxHeaders
         _ = try? walker.next { name, value in
             guard headers.count < limit else {

@@ -13,10 +13,10 @@ final class DeadLetterSink: NodeCallHandler {
         let topic: String
         let partition: MetadataImage.Partition
         let configuration: EffectiveTopicConfiguration
-        /// Less if another node leads it.
+        /// The largest batch; smaller if another node leads the partition.
         let maxBatchBytes: Int
 
-        /// What to do about a refusal that does not pass by itself.
+        /// Returns the remedy for a refusal that is not temporary.
         func remedy(for error: ErrorCode) -> String? {
             switch error {
             case .invalidRecord:
@@ -127,7 +127,7 @@ final class DeadLetterSink: NodeCallHandler {
         }
     }
 
-    /// Returns once the batch is committed; after an error it may be.
+    /// Returns once the batch is committed; after an error it may still be committed.
     func append(_ batch: RecordBatch, to target: Target) async throws(ShareError) {
         let (leaders, groupID) = (environment.leaders, target.partition.groupID)
         var error = ErrorCode.leaderNotAvailable

@@ -20,7 +20,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     private static let retryInterval = Int64.milliseconds(200)
     private static let maxPreserved = 1_024
     private static let holdInterval = Int64.milliseconds(10)
-    /// Elections and moves end sooner.
+    /// Longer than an election or a leadership move takes.
     private static let reportedAfter = Int64.seconds(5)
 
     private unowned let owner: SharePartition

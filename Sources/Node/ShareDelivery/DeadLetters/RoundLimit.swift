@@ -2,7 +2,8 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// Lets few of a node's writers hold records and letters in memory at once, in their order of arrival.
+/// Limits how many of a node's writers hold records and letters in memory at once; first come,
+/// first served.
 final class RoundLimit: Sendable {
     private let state: Mutex<(free: Int, waiting: Queue<Signal>)>
 

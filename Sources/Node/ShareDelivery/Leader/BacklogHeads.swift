@@ -1,12 +1,13 @@
 import KafkaProtocol
 import Partitions
 
-/// What a partition's log has at the start offsets of its share groups; each is read only once.
+/// Caches the log's content at the start offsets of a partition's share groups, so that each is
+/// read only once.
 final class BacklogHeads {
     struct Head {
         /// False for a marker, a gap, and an aborted record that the group leaves out.
         let isJob: Bool
-        /// Of the first batch with jobs, if that is near.
+        /// The timestamp of the first batch with jobs, if that is near.
         let timestamp: Int64?
     }
 

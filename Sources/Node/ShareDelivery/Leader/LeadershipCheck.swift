@@ -5,7 +5,8 @@ import Platform
 /// A deposed leader would deliver records whose acceptance its successor has confirmed. So a fetch
 /// acquires only after a round that began after the fetch arrived: a commit, or Raft's read index.
 struct LeadershipCheck {
-    /// Bounds what a long wait for records, or a pause of the process, can hide.
+    /// Bounds how stale a confirmation can be after a long wait for records, or a pause of the
+    /// process.
     private static let validity = Int64.milliseconds(100)
 
     private var began = Int64.min

@@ -14,7 +14,7 @@ final class LedPartition: @unchecked Sendable {
     private(set) var active: [SharePartition] = []
     private var byGroup: [String: SharePartition] = [:]
     private let heads: BacklogHeads
-    /// The last one.
+    /// The latest refusal to start a group.
     private(set) var refusal: StartRefusal?
 
     init(_ partition: Partition, leaderEpoch: Int32, _ context: ShareContext) {
@@ -66,7 +66,7 @@ final class LedPartition: @unchecked Sendable {
         let owing = groups.filter {
             byGroup[$0] == nil && ($1.archivingCount > 0 || mayWait($0, $1))
         }
-        // The letters that a mirror's groups owe are its source's to write, until the promotion.
+        // Until the promotion, the source writes the letters that a mirror's groups owe.
         if !partition.configuration.mirror.isUnpromoted {
             for group in owing.keys.sorted() { _ = try? activate(group) }
         }
@@ -92,7 +92,8 @@ final class LedPartition: @unchecked Sendable {
         await figures(of: group).summary
     }
 
-    /// `ready` is what an autoscaler should see, and `nil` while the group searches its log for that.
+    /// `ready` is the figure for an autoscaler; it is `nil` while the group searches its log for
+    /// ready records.
     func figures(of group: String) async -> (summary: SharePartitionSummary, ready: Int64?) {
         var summary = SharePartitionSummary(error: .none)
         summary.leaderEpoch = leaderEpoch
@@ -112,7 +113,8 @@ final class LedPartition: @unchecked Sendable {
         summary.redeliveries = progress.totals.redeliveries
         summary.deadLetters = progress.totals.deadLetters
         summary.discarded = progress.totals.discarded
-        // Only a group in use commits what retention has taken, and none commits what is hidden.
+        // Only a group in use commits the expiry of deleted records, and none commits that of
+        // hidden ones.
         summary.expired = progress.totals.expired &+ progress.releasedCount(in: 0..<logStart)
         var isSearching = false
         if let active = byGroup[group], active.progress != nil {
@@ -125,7 +127,8 @@ final class LedPartition: @unchecked Sendable {
             summary.oldestTimestamp = await heads.head(at: start, readsCommitted: isCommitted)?
                 .timestamp
         }
-        // A mirror's jobs are for its source's workers; one that joined here would stop the following.
+        // A mirror's jobs are for its source's workers; a worker that joined here would stop the
+        // group following its source.
         return (summary, isMirror ? 0 : isSearching ? nil : summary.ready)
     }
 

@@ -5,7 +5,7 @@ import LogStorage
 import NodeCore
 import Partitions
 
-/// What a ``ShareQueue`` gets from its partition and node: excerpts of the log, and its limits.
+/// Supplies a ``ShareQueue`` with excerpts of its partition's log, and with its limits.
 struct QueueSource {
     private static let readBytes = 1 << 20
     private static let cacheBytes = 8 << 20
@@ -24,7 +24,8 @@ struct QueueSource {
 
     private var isLevel4: Bool { context.environment.published.read { $0.featureLevel >= .level4 } }
 
-    /// Below it, compaction may have removed records; 0 while a group's start does not record that.
+    /// Compaction may have removed records below this offset; 0 while a group's start does not
+    /// record that.
     var compactedEnd: Int64 { isLevel4 ? CompactionState(partition.log.sections).upTo.rawValue : 0 }
 
     func end(for configuration: ShareGroupConfiguration) -> Int64 {
@@ -32,7 +33,8 @@ struct QueueSource {
         return (configuration.readsCommitted ? log.lastStableOffset : log.logEndOffset).rawValue
     }
 
-    /// `stateBytes` and `keyBytes` are what the group's committed ranges and its deferred keys take.
+    /// `stateBytes` and `keyBytes` are the sizes of the group's committed ranges and of its
+    /// deferred keys.
     func limits(
         for configuration: ShareGroupConfiguration,
         stateBytes: Int = 0,

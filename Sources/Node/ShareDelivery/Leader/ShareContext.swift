@@ -8,7 +8,7 @@ import ObjectStorage
 import Partitions
 import Platform
 
-/// What the share partitions of one event loop use of their node.
+/// The node's resources that the share partitions of one event loop use.
 final class ShareContext: @unchecked Sendable {
     // Unchecked: only the weak references ever change.
     let loop: EventLoop

@@ -61,7 +61,7 @@ final class ShareMetrics: Sendable {
         ),
     ]
 
-    /// Does not follow the number of families: a new one must not take any group's series away.
+    /// Independent of the number of families, so that adding one takes no group's series away.
     private static let seriesPerSample = 9
 
     /// Pairs of a group and a partition; further ones have no series.

@@ -11,10 +11,11 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// Runs one ``ShareQueue`` on a partition's leader: its reads, proposals, timer and waiting fetches.
+/// Runs one ``ShareQueue`` on a partition's leader: its reads, proposals, timer and waiting
+/// fetches.
 ///
-/// It lasts for one leader epoch and one state epoch at most. Whatever it cannot continue from
-/// retires it, and its successor begins at the committed state, as a new leader would.
+/// It lasts for one leader epoch and one state epoch at most. It retires after any change that it
+/// cannot continue from, and its successor begins at the committed state, as a new leader would.
 final class SharePartition: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     private enum State {
@@ -46,7 +47,7 @@ final class SharePartition: @unchecked Sendable {
 
     /// In the order of their arrival; only the first is woken, and keeps its place until it is served.
     private var fetches: [Signal] = []
-    /// Those whose updates are not proposed yet.
+    /// The acknowledgements whose updates are not proposed yet.
     private var acknowledgements: [AcknowledgementWait.Slot] = []
     private var proposalCount = 0
     private var timer: (timer: LoopTimer, due: Int64)?
@@ -194,7 +195,8 @@ final class SharePartition: @unchecked Sendable {
         proceed()
     }
 
-    /// Frees what has not been used for a while; a cached batch may hold a larger buffer alive.
+    /// Frees state that has not been used for a while; a cached batch may keep a larger buffer
+    /// alive.
     ///
     /// A group with waiting records stays, as its successor would have to read them all again.
     func freeIfIdle() {
@@ -229,12 +231,12 @@ final class SharePartition: @unchecked Sendable {
         isReading && queue.reader.cursor < end && window.deliverableCount + window.lockedCount == 0
     }
 
-    /// Of the records that are read.
+    /// Counts the waiting records among those that have been read.
     func waitingCount(before end: Int64) -> Int64 {
         progress.map { queue.waiting($0, now: context.now).count(before: end) } ?? 0
     }
 
-    /// The oldest ones; fewer than there are if they lie far apart.
+    /// Returns the oldest waiting jobs; possibly not all of them if they lie far apart.
     func waitingJobs(limit: Int) async -> [WaitingJob] {
         await readAhead(to: source.end(for: queue.configuration))
         var (jobs, next) = ([WaitingJob](), Int64(0))

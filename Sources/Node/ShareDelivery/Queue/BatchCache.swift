@@ -17,7 +17,7 @@ struct BatchCache {
 
     func offsets(at place: Int) -> Range<Int64> { batches[place].offsets }
 
-    /// The new batches are kept whatever the limit; to stay within it, all earlier ones go.
+    /// Keeps the new batches regardless of the limit, and drops all earlier ones if it is exceeded.
     mutating func insert(_ new: [DataBatch], bufferBytes: Int, limit: Int) {
         guard let first = new.first, let last = new.last else { return }
         // A few batches must not keep the whole buffer of their read alive.
@@ -44,7 +44,8 @@ struct BatchCache {
         )
     }
 
-    /// What to send for some records of a batch: the whole batch, unless it is cheap to send less.
+    /// Returns the bytes to send for some records of a batch: the whole batch, unless it is cheap
+    /// to send less.
     mutating func bytes(at place: Int, for offsets: [Range<Int64>]) -> ByteSlice {
         let batch = batches[place].batch
         let count = offsets.reduce(0) { $0 + $1.length }

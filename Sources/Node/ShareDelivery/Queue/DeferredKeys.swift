@@ -8,7 +8,7 @@ import Platform
 ///
 /// The counts only save reads: a key that may have a deferred record is searched for in the log.
 struct DeferredKeys {
-    /// What a read knows of the earlier records of a key that has a search.
+    /// A read's knowledge of the earlier records of a key that has a search.
     enum Standing {
         /// None of them is deferred.
         case next
@@ -31,7 +31,7 @@ struct DeferredKeys {
     private var uncountedFrom = Int64.max
     /// The present read: its number, and from which offset on it sees every deferred record.
     private var read = (number: 0, floor: Int64(0))
-    /// Where the last search has ended; the next goes on from there, so all share their reads.
+    /// Where the last search ended; the next continues from there, so all share their reads.
     private var position: Int64 = 0
 
     var byteCount: Int { counts.byteCount + 2 * searches.count * 32 }

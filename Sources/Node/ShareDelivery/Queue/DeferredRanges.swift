@@ -38,7 +38,8 @@ struct DeferredRanges {
         spans[places(of: 0..<offset)].last.map { min(offset, $0.offsets.upperBound) } ?? 0
     }
 
-    /// Of the spans that begin below `bound`, the one with the earliest due time, and the due ones after it.
+    /// Among the spans that begin below `bound`, returns the one due first and the due ones after
+    /// it.
     func firstDue(at now: Int64, before bound: Int64) -> Range<Int64>? {
         guard earliestDue <= now,
             let first = places(of: 0..<bound).min(by: { spans[$0].due < spans[$1].due }),

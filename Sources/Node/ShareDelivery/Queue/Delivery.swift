@@ -5,7 +5,7 @@ import KafkaProtocol
 package struct Delivery: Sendable {
     package struct Acquired: Sendable, Equatable {
         package var offsets: Range<Int64>
-        /// Including this one.
+        /// The delivery count, including this delivery.
         package let deliveries: Int16
     }
 
@@ -17,7 +17,7 @@ package struct Delivery: Sendable {
     package init() {}
 }
 
-/// What a fetch may still acquire.
+/// The records and bytes that a fetch may still acquire.
 package struct DeliveryLimits: Sendable {
     private let requestedRecords: Int
     private(set) var records: Int
@@ -46,21 +46,21 @@ package struct DeliveryLimits: Sendable {
 
     /// How many records may be delivered together with one that may have failed before.
     ///
-    /// From half the delivery limit on, each delivery is half as large as the record's last, and the
-    /// last attempt is made alone, so that a record which crashes its worker takes no others into
-    /// the dead letters.
+    /// From half the delivery limit on, each delivery is half as large as the record's last, and
+    /// the last attempt is made alone, so that a record which crashes its worker causes no others
+    /// to become dead letters.
     func groupSize(of record: RecordWindow.Record, limit: Int) -> Int {
         guard record.deliveries > 0 else { return .max }
         guard Int(record.deliveries) < limit - 1 else { return 1 }
         let excess = Int(record.deliveries) - max(2, (limit + 1) / 2)
         guard excess >= 0 else { return .max }
-        // A new leader takes the earlier deliveries to have been as large as they could be.
+        // A new leader assumes that the earlier deliveries were as large as possible.
         let last = Int(record.lastDeliverySize)
         return max(1, (last > 0 ? last : requestedRecords >> excess) / 2)
     }
 }
 
-/// What a member says of some records that it has acquired.
+/// A member's acknowledgement of some records that it has acquired.
 package struct Acknowledgement: Sendable, Equatable {
     /// The raw values are Kafka's.
     package enum Kind: Int8, Sendable {

@@ -9,7 +9,7 @@ struct KeyCounts {
 
     /// Per shard, ascending: 24 bits of the hash, and the count in the lowest 8.
     private var shards: [[UInt32]] = []
-    /// What exceeds `maxCount`, by the 36 bits.
+    /// The part of each count above `maxCount`, keyed by the 36 bits.
     private var excess: [UInt64: Int] = [:]
     private var shardBytes = 0
 

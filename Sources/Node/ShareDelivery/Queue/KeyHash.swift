@@ -1,6 +1,7 @@
-/// Stands for a record's key; keys that collide share their order, which only delays them.
+/// The hash of a record's key; keys that collide share their order, which only delays them.
 ///
-/// It has 64 bits, so that a job does not wait a week behind one of millions of strangers.
+/// It has 64 bits, so that among millions of keys a job does not wait a week behind an unrelated
+/// one.
 struct KeyHash: Hashable, Sendable {
     /// For a record that needs no order.
     static let unordered = KeyHash(value: 0)

@@ -34,13 +34,13 @@ struct DataBatch: Sendable {
     }
 }
 
-/// What a stretch of a partition's log has for a share group.
+/// A range of a partition's log, as a share group sees it.
 struct LogExcerpt: Sendable {
-    /// What a record's delivery depends on.
+    /// The fields that a record's delivery depends on.
     struct Record {
         let offset: Int64
         let key: KeyHash
-        /// The newest of its batch.
+        /// The largest timestamp of its batch.
         let timestamp: Int64
         /// 0 without the time header.
         let header: Int64
@@ -49,12 +49,12 @@ struct LogExcerpt: Sendable {
     /// Uncompressed bytes after which indexing ends, so that other partitions get their turn.
     private static let maxIndexedBytes = 4 << 20
 
-    /// Those of them that no batch has a record at have nothing to deliver.
+    /// The offsets covered; those without a record in any batch have nothing to deliver.
     private(set) var offsets: Range<Int64>
     private(set) var batches: [DataBatch] = []
     /// The offsets of markers and aborted batches, ascending.
     private(set) var controlled: [Range<Int64>] = []
-    /// Of the buffer that its batches share.
+    /// The size of the buffer that the batches share.
     let byteCount: Int
 
     /// `bytes` are the checked batches of a read; markers, gaps and `aborted` batches are left out.
@@ -153,7 +153,7 @@ struct LogExcerpt: Sendable {
                 RecordIndex(batch, records: $0, from: offsets.lowerBound, fields)
             }
             batches[place].index = index
-            // What a bad batch has cost is not known, and counts as the most.
+            // The cost of a bad batch is unknown, and counts as the maximum.
             bytes += index?.uncompressedBytes ?? Self.maxIndexedBytes
             entries += index?.entries.count ?? 0
             guard bytes >= Self.maxIndexedBytes || entries >= RecordIndex.maxEntries else {

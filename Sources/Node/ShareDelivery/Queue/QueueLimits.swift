@@ -1,10 +1,10 @@
-/// What a ``ShareQueue`` may use now.
+/// The current resource limits of a ``ShareQueue``.
 struct QueueLimits {
     /// All records in the window; as many again may be overdue.
     var records: Int
-    /// Those of them that wait for a time or for their key.
+    /// The records in the window that wait for a time or for their key.
     var waiting: Int
-    /// With so many deliverable records, no read begins.
+    /// With this many deliverable records, no read begins.
     var deliverable: Int
     var cacheBytes: Int
     /// From feature level 4 on, waiting records leave the window, and wrong due times are corrected.

@@ -7,7 +7,7 @@ import Platform
 /// its key, and is read again then. So waiting records take no memory of their own, and the cursor
 /// passes any number of them.
 struct QueueReader {
-    /// What one read is judged by.
+    /// The inputs for processing one read.
     struct Input {
         let progress: ShareProgress
         let rules: WaitRules
@@ -28,7 +28,7 @@ struct QueueReader {
         static let deferForKey = deferUntil(.max)
     }
 
-    /// A record that is due within so many milliseconds is worth its memory.
+    /// A record that is due within this many milliseconds is kept in memory.
     private static let horizon: Int64 = 10_000
     /// Bounds a turn, whatever a batch that cannot be decoded claims.
     private static let maxRecordsPerRead = 2 * RecordIndex.maxEntries
@@ -49,7 +49,7 @@ struct QueueReader {
 
     // MARK: Choosing a read
 
-    /// The offsets that are worth a read now, of which it may get only the first.
+    /// Returns the offsets that are worth reading now; the read may cover only the first of them.
     mutating func nextRead(
         _ progress: ShareProgress,
         _ window: RecordWindow,
@@ -146,7 +146,7 @@ struct QueueReader {
     }
 
     private struct Pass {
-        /// In the window: no record before it has the present offset.
+        /// A position in the window; no record before it has the present offset.
         var place: Int
         /// Whether the present part of the log is read for its own sake, and not only by a search.
         var isDue = true
@@ -244,7 +244,7 @@ struct QueueReader {
             #endif
         }
 
-        /// When it needs the window: to be delivered, or for an update.
+        /// When the job needs to be in the window: to be delivered, or for an update.
         var wanted: Int64 { isOverdue || wait.corrected != nil ? 0 : wait.due }
     }
 

@@ -7,7 +7,7 @@ import Platform
 
 /// The records of one batch: where each lies, and what its delivery depends on.
 struct RecordIndex: Sendable {
-    /// What to take from each record.
+    /// The fields to extract from each record.
     struct Fields: Sendable, Equatable {
         var key = false
         /// The name of the header that has a due time.
@@ -21,7 +21,7 @@ struct RecordIndex: Sendable {
         /// In milliseconds since 1970; 0 without the header.
         let due: Int64
         let key: KeyHash
-        /// In the uncompressed records of the batch.
+        /// The record's position in the uncompressed records of the batch.
         let bytes: Range<UInt32>
     }
 
@@ -155,7 +155,7 @@ extension RecordIndex.Fields {
 }
 
 extension RecordBatch {
-    /// Of a batch in a log.
+    /// The offsets of a batch in a log.
     var offsets: Range<Int64> { baseOffset.rawValue..<nextOffset.rawValue }
 }
 

@@ -47,7 +47,7 @@ struct RecordWindow {
             if case .available = phase { previous == noPlace } else { false }
         }
 
-        /// No member has it, and no update of it is on its way.
+        /// No member holds the record, and no update of it is in flight.
         var isIdle: Bool {
             switch phase {
             case .available, .delayed: true
@@ -55,7 +55,7 @@ struct RecordWindow {
             }
         }
 
-        /// For its time or for its key.
+        /// Whether the record waits for its time or for its key.
         var isWaiting: Bool { isIdle && !isDeliverable }
     }
 
@@ -64,7 +64,7 @@ struct RecordWindow {
     private static let noPlace: Int32 = -1
 
     private var records: [Record] = []
-    /// The records after so many were appended out of order.
+    /// The length of the sorted prefix; later records were appended out of order.
     private var sortedCount = 0
     private var chains = KeyChains()
     /// No deliverable record has a lower offset.
@@ -200,7 +200,7 @@ struct RecordWindow {
         return chains.shorten(record.key, at: Int32(place), after: record.previous)
     }
 
-    /// Ends the delays that are over, and returns the places of the locks that are.
+    /// Ends the delays that are over, and returns the places of the expired locks.
     mutating func advance(to now: ClockReading) -> [Int] {
         guard now.wall >= earliest.wall || now.monotonic > earliest.monotonic else { return [] }
         earliest = ClockReading(wall: .max, monotonic: .max)

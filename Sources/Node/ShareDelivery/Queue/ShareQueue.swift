@@ -128,7 +128,7 @@ struct ShareQueue {
         reader.evict(from: &window, downTo: limits.waiting / 2)
     }
 
-    /// Gives up what the log no longer has; a locked record can still be acknowledged.
+    /// Gives up the records that the log no longer has; a locked record can still be acknowledged.
     mutating func expire(before start: Int64, _ progress: ShareProgress) {
         guard start > logStart else { return }
         var lost = (logStart..<start).clamped(to: progress.start..<Int64.max)
@@ -149,7 +149,7 @@ struct ShareQueue {
         reader.pass(to: start, progress, ordersByKey: configuration.ordersByKey)
     }
 
-    /// Passes over what the log hides, as ``expire(before:_:)`` would, but commits nothing.
+    /// Skips the records that the log hides, as ``expire(before:_:)`` would, but commits nothing.
     mutating func withhold(before start: Int64, _ progress: ShareProgress) {
         guard start > visibleStart else { return }
         visibleStart = start
@@ -185,7 +185,7 @@ struct ShareQueue {
     ) -> Delivery {
         var delivery = Delivery()
         guard var next = window.firstDeliverable() else { return delivery }
-        // Records that have failed often are delivered only with their like.
+        // Records that have failed often are delivered only with others of the same group size.
         let size = limits.isUntouched ? groupSize(at: next, limits) : .max
         let deadline = now.monotonic + configuration.lockDurationMs
         var locked: [Range<Int>] = []
@@ -324,7 +324,7 @@ struct ShareQueue {
         guard limits.defers else { return isReviewDue = false }
         reader.evict(from: &window, downTo: 0)
         reader.review()
-        // A record stays while an update of a later one of its key is on its way.
+        // A record stays while an update of a later record of its key is in flight.
         isReviewDue = window.waitingCount > 0
     }
 
@@ -339,7 +339,7 @@ struct ShareQueue {
 
     // MARK: Updates
 
-    /// What is to be proposed, ascending and without overlap.
+    /// Returns the updates to propose, ascending and without overlap.
     mutating func takeUpdates() -> [ShareUpdate] { updates.take() }
 
     /// Takes in committed updates: its own, and those that settle dead letters.
