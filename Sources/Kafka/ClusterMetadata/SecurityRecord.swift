@@ -104,17 +104,3 @@ extension QuotaKey: BinaryCodable {
         else: { _ in .unexpectedNull(field: "quota") }
     )
 }
-
-extension ByteWriter {
-    package mutating func write(_ records: [SecurityRecord]) { records.write(to: &self) }
-}
-
-extension ByteReader {
-    package mutating func readSecurityRecords() throws(MalformedBytes) -> [SecurityRecord] {
-        try Array(from: &self)
-    }
-
-    package mutating func readPrincipal() throws(MalformedBytes) -> Principal {
-        try Principal(from: &self)
-    }
-}

@@ -152,9 +152,3 @@ extension TrustedTime: BinaryCodable {
         else: { .invalidLength($0) }
     )
 }
-
-extension ByteReader {
-    package mutating func readTime() throws(MalformedBytes) -> Int64 {
-        try TrustedTime.timeLayout.read(&self)
-    }
-}

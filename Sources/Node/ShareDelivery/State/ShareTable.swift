@@ -25,7 +25,7 @@ package struct ShareCommand: Sendable, Equatable {
     }
 
     package func write(to out: inout ByteWriter) {
-        out.write(group: group)
+        Layout.longText.write(group, &out)
         out.write(stateEpoch)
         switch action {
         case .start(let offset):
@@ -42,7 +42,7 @@ package struct ShareCommand: Sendable, Equatable {
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        group = try reader.readGroup()
+        group = try Layout.longText.read(&reader)
         stateEpoch = try reader.read()
         switch try reader.read(UInt8.self) {
         case 1: action = .start(at: try reader.readShareOffset())
@@ -123,12 +123,12 @@ package struct ShareTable: Sendable, Equatable {
         var out = ByteWriter(capacity: 64 + byteCount)
         out.write(UInt32(groups.count))
         for (group, progress) in groups.sorted(by: { $0.key < $1.key }) {
-            out.write(group: group)
+            Layout.longText.write(group, &out)
             progress.write(to: &out)
         }
         out.write(UInt32(deletions.count))
         for deletion in deletions {
-            out.write(group: deletion.group)
+            Layout.longText.write(deletion.group, &out)
             out.write(deletion.stateEpoch)
         }
         return out.finishContiguous()
@@ -137,25 +137,14 @@ package struct ShareTable: Sendable, Equatable {
     package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         for _ in 0..<(try reader.readUInt32()) {
-            let group = try reader.readGroup()
+            let group = try Layout.longText.read(&reader)
             set(group, to: try ShareProgress(from: &reader))
         }
         for _ in 0..<(try reader.readUInt32()) {
-            deletions.append(Deletion(group: try reader.readGroup(), stateEpoch: try reader.read()))
+            deletions.append(
+                Deletion(group: try Layout.longText.read(&reader), stateEpoch: try reader.read())
+            )
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
-    }
-}
-
-extension ByteWriter {
-    package mutating func write(group: String) {
-        write(UInt32(group.utf8.count))
-        write(utf8: group)
-    }
-}
-
-extension ByteReader {
-    package mutating func readGroup() throws(MalformedBytes) -> String {
-        try readUTF8(Int(try readUInt32()))
     }
 }

@@ -219,17 +219,3 @@ extension CommittedOffset: BinaryCodable {
         )
     }
 }
-
-extension ByteWriter {
-    /// A u32 length and the bytes: a client's string may be too long for ``write(text:)``.
-    package mutating func write(clientText: String) {
-        write(UInt32(clientText.utf8.count))
-        write(utf8: clientText)
-    }
-}
-
-extension ByteReader {
-    package mutating func readClientText() throws(MalformedBytes) -> String {
-        try readUTF8(Int(try readUInt32()))
-    }
-}
