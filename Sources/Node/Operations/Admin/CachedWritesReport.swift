@@ -8,9 +8,9 @@ import Partitions
 import RaftRuntime
 import WriteCaching
 
-/// What this node's replicas know about cached writes that a crash may have taken.
+/// The state of this node's replicas regarding cached writes that a crash may have lost.
 struct CachedWritesReport: Sendable {
-    /// The Raft groups whose replica has not caught up since.
+    /// The Raft groups whose replica has not caught up since the crash.
     private(set) var lacking: Set<UInt64> = []
     private(set) var losses: [UInt64: CachedWrites.Losses] = [:]
 
@@ -37,7 +37,7 @@ struct CachedWritesReport: Sendable {
 }
 
 extension ClusterView {
-    /// Of each partition that has recorded a loss, or whose topic sets `write.caching`.
+    /// The state of each partition that has recorded a loss, or whose topic sets `write.caching`.
     var cachedWrites: [CachedWrites] {
         var all: [CachedWrites] = []
         let hasLosses = reports.values.contains { !$0.losses.isEmpty }
@@ -47,7 +47,8 @@ extension ClusterView {
             let isMirror = image.links.configuration(of: topic.id).isUnpromoted
             for partition in topic.partitions {
                 let group = partition.groupID
-                // A deposed leader may not know that yet.
+                // Several nodes may claim to lead, because a deposed leader may not know that it is
+                // deposed.
                 let leaders = reports.values.filter { $0.led.contains(group) }
                 let losses = leaders.compactMap { $0.losses[group] }.max { $0.count < $1.count }
                 guard isSet || losses != nil else { continue }
@@ -67,7 +68,7 @@ extension ClusterView {
         return all
     }
 
-    /// Those of the leaderless partitions that need the votes of all their replicas.
+    /// An issue for each leaderless partition that needs the votes of all its replicas.
     func awaitingReplicas(among issues: [ClusterHealth.Issue]) -> [ClusterHealth.Issue] {
         issues.compactMap { failure in
             guard case .leaderless(let topic, let index) = failure,

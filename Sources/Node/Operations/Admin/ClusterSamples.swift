@@ -3,7 +3,7 @@ import KafkaProtocol
 import Platform
 import Synchronization
 
-/// What is read off the loops for a scrape, kept until the next.
+/// The values that a scrape reads from the event loops, kept until the next scrape.
 final class ClusterSamples: Sendable {
     struct Values: Sendable {
         var leadsMetadata = false
@@ -14,12 +14,12 @@ final class ClusterSamples: Sendable {
         var active = 0
         var damagedSegments = 0
         var healthErrors: [(name: String, value: Int)] = []
-        /// The first ``ReplicaReport/maxListedDamage`` of this node.
+        /// This node's first ``ReplicaReport/maxListedDamage`` damaged ranges.
         var damage: [DamagedRecords] = []
-        /// By topic and partition.
+        /// Sorted by topic and partition.
         var proposals: [(id: TopicPartition, count: Int)] = []
         var lags: [(id: TopicPartition, nanoseconds: Int64)] = []
-        /// Only partitions that have such a transaction.
+        /// The age of the oldest open transaction, for the partitions that have one.
         var transactionAges: [(id: TopicPartition, seconds: Double)] = []
         var aborted: [(id: TopicPartition, count: Int)] = []
         /// Only partitions that may have lost cached writes.

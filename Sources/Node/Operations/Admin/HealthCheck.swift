@@ -32,7 +32,7 @@ final class HealthCheck: NodeCallHandler {
         wal = cluster.environment.wal
     }
 
-    /// From now on the node is not ready.
+    /// Makes the node report that it is not ready.
     func beginStopping() { isStopping.store(true, ordering: .relaxed) }
 
     var reasonToRestart: String? { wal.isPoisoned ? ClusterHealth.failedLog : nil }
@@ -106,13 +106,15 @@ final class HealthCheck: NodeCallHandler {
         return health
     }
 
-    /// Only a node that leads the metadata, or knows no leader, asks all the others for a scrape.
+    /// The health for a scrape.
+    ///
+    /// Only a node that leads the metadata, or knows no leader, asks all other nodes.
     func healthForMetrics() async -> ClusterHealth {
         let isFollower = await cluster.metadataLeader() ?? cluster.nodeID != cluster.nodeID
         return isFollower ? ClusterHealth(ownLogIssues) : await health()
     }
 
-    /// No other node reports these.
+    /// The issues of this node's WAL, which no other node reports.
     private var ownLogIssues: [ClusterHealth.Issue] {
         let isAtLimit = wal.pressure.admission(of: .produce) == .wait
         let failed: [ClusterHealth.Issue] =

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Logs the changes of brokers and topics that this node applies.
 package final class MetadataChangeLog: Sendable {
-    /// A change of more topics than this gets one line.
+    /// A change of more topics than this is logged in a single line.
     private static let maxTopicLines = 10
 
     private struct Member {
@@ -25,7 +25,7 @@ package final class MetadataChangeLog: Sendable {
         settings = SettingChangeLog(log, clock: clock)
     }
 
-    /// Changes are logged from now on.
+    /// Starts logging the changes that follow `image`.
     package func start(at image: MetadataImage) {
         var known: [Int32: Member] = [:]
         for broker in image.brokers {
@@ -37,7 +37,7 @@ package final class MetadataChangeLog: Sendable {
         members.withLock { [known] in $0 = known }
     }
 
-    /// On the metadata's loop.
+    /// Logs a change; called on the metadata's event loop.
     package func changed(_ delta: MetadataDelta, to image: MetadataImage) {
         guard var known = members.withLock({ $0 }) else { return }
         for broker in delta.brokers {

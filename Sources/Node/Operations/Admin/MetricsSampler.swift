@@ -42,7 +42,7 @@ final class MetricsSampler: Sendable {
     func sample() async {
         async let disk = statistics.diskSpace()
         async let health = healthCheck.healthForMetrics()
-        // The leaders of a share group's partitions have its series.
+        // A share group's series come from the leaders of its partitions.
         async let lags =
             topicsAndGroups.isEnabled
             ? statistics.lag(

@@ -23,7 +23,7 @@ package final class NodeAdmin: AdminView {
     /// Both are `nil` without an object store.
     private let bucket: Bucket?
     private let points: RecoveryPointService?
-    /// Takes what grows with the number of partitions off the loops.
+    /// Runs work that grows with the number of partitions outside the event loops.
     private let worker: Worker
 
     package init(
@@ -74,7 +74,7 @@ package final class NodeAdmin: AdminView {
         router.register(listing)
     }
 
-    /// From now on the node is not ready.
+    /// Makes the node report that it is not ready.
     package func beginStopping() {
         healthCheck.beginStopping()
         points?.stop()

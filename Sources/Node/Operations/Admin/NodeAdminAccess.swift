@@ -41,7 +41,8 @@ package final class NodeAdminAccess: AdminAccess {
     ) async -> AdminLogin {
         let user = String(wireBytes: bytes)
         let verdict = await passwords?.verify(user: user, password: password, from: client.host)
-        // Only after the queue: while it is full, a wrong guess would be neither delayed nor audited.
+        // Listed users are checked only after the hashing queue has accepted the attempt.
+        // Otherwise, while the queue is full, a wrong guess would be neither delayed nor audited.
         if verdict != .busy,
             listed.contains(where: { $0.verify(user: user, password: password) == .accepted })
         {

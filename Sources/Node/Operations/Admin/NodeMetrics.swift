@@ -3,7 +3,7 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// What a node knows without counting; read when it is printed.
+/// Registers metrics that need no counter, because they are read at each scrape.
 package enum NodeMetrics {
     /// A scrape never waits for the disk, so it shows a deletion only at the next scrape.
     package static func register(

@@ -5,7 +5,7 @@ import Raft
 import RaftRuntime
 
 extension NodeAdmin {
-    /// What this node's replica of a partition knows, in one line, for those who look for a fault.
+    /// Describes the state of this node's replica of a partition in one line, for debugging.
     package func describeReplica(of id: TopicPartition) async -> String {
         for shard in cluster.shards {
             if let line = await shard.readEach(ReplicaDescription.line)[id] { return line }

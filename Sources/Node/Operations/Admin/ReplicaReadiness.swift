@@ -9,10 +9,10 @@ import Platform
 import RaftRuntime
 import Synchronization
 
-/// Whether a node's replicas have caught up since it was last found out of service.
+/// Whether a node's replicas have caught up since the node was last found out of service.
 ///
-/// Once they have, elections and new topics do not make the node unready, and a probe costs nothing.
-/// Probes need no credentials, so no reason names a topic.
+/// Once they have, elections and new topics do not make the node unready, and a probe costs
+/// nothing. Probes need no credentials, so a reason never names a topic.
 final class ReplicaReadiness: Sendable {
     private let hasCaughtUp = Atomic(false)
 
@@ -41,7 +41,8 @@ final class ReplicaReadiness: Sendable {
         let up = Set(node.nodeIDs.filter(node.hears))
         return await worker.run { [current] in
             let needed = image.storedTopics.flatMap(\.partitions).filter { needs(id, $0, up: up) }
-            // After a quick restart, the in-sync replicas may be those of the last process.
+            // After a quick restart, the in-sync replica set may still reflect the previous
+            // process.
             let behind = needed.count {
                 !current.contains($0.groupID) || !$0.leadership.inSync.contains(id)
             }
@@ -51,7 +52,7 @@ final class ReplicaReadiness: Sendable {
         }
     }
 
-    /// Whether the partition counts on the node's vote, and can have a leader to catch up with.
+    /// Whether the partition needs the node's vote, and can have a leader to catch up with.
     private static func needs(
         _ node: Int32,
         _ partition: MetadataImage.Partition,

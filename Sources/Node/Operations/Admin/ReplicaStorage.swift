@@ -3,7 +3,7 @@ import KafkaProtocol
 import LogStorage
 import Partitions
 
-/// Where a replica has its records, for the simulator's checks.
+/// Where a replica stores its records, for the simulator's checks.
 package struct ReplicaStorage: Sendable {
     package let start: Offset
     package let localStart: Offset

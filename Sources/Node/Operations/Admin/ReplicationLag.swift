@@ -1,9 +1,8 @@
-/// How long the slowest voter of a partition has been behind its leader, as one sees it who looks
-/// now and then.
+/// Estimates from periodic samples how long a partition's slowest voter has been behind its leader.
 ///
-/// Each look marks where the leader's log ends. The slowest voter is behind since the earliest mark
-/// it has not reached; one that has reached all marks is not behind. So nothing is known between
-/// two looks, and a voter has at least from one look to the next to catch up.
+/// Each sample marks where the leader's log ends. The slowest voter has been behind since the
+/// earliest mark that it has not reached; a voter that has reached all marks is not behind. So
+/// nothing is known between two samples, and a voter has at least that interval to catch up.
 struct ReplicationLag: Sendable {
     private struct Mark {
         let nanoseconds: Int64
@@ -11,17 +10,17 @@ struct ReplicationLag: Sendable {
     }
     private static let limit = 128
 
-    /// The term the leader leads in.
+    /// The leader's term.
     let term: Int32
-    /// In the order of both their parts.
+    /// Ascending in both time and log end.
     private var marks: [Mark] = []
 
     init(term: Int32) { self.term = term }
 
-    /// A look at `now`: the leader's log ends with `end`, and the slowest voter is known to have
-    /// everything through `slowest`.
+    /// Takes a sample at `now`, when the leader's log ends at `end` and the slowest voter is known
+    /// to have everything through `slowest`.
     ///
-    /// - Returns: Nanoseconds.
+    /// - Returns: The lag in nanoseconds.
     mutating func look(at now: Int64, end: UInt64, slowest: UInt64) -> Int64 {
         marks.removeAll { $0.end <= slowest }
         if end > slowest, end > marks.last?.end ?? 0 {
@@ -31,7 +30,7 @@ struct ReplicationLag: Sendable {
         return marks.first.map { max(0, now - $0.nanoseconds) } ?? 0
     }
 
-    /// Every other mark goes, but the first stays: it tells since when.
+    /// Drops every other mark, but keeps the first, which records when the lag began.
     private mutating func thin() {
         marks = stride(from: 0, to: marks.count, by: 2).map { marks[$0] }
     }

@@ -4,7 +4,7 @@ import LogStorage
 import Partitions
 
 extension DamagedRecords {
-    /// The unrepaired damage of this node, by topic, partition and offset.
+    /// The unrepaired damage of this node, sorted by topic, partition and offset.
     static func all(on shards: [PartitionShard]) async -> [DamagedRecords] {
         var all: [DamagedRecords] = []
         for shard in shards { all += await read(shard) }

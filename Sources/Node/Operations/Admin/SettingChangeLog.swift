@@ -3,9 +3,9 @@ import KafkaProtocol
 import NodeCore
 import Platform
 
-/// Logs the changes of configurations, and of where partitions are.
+/// Logs changes of configurations and of partition assignments.
 struct SettingChangeLog: Sendable {
-    /// Other keys of a broker may hold secrets.
+    /// The broker keys whose values are logged; other keys may hold secrets.
     private static let shownBrokerKeys = Set(
         BrokerConfigurationKeys.topicDefaults.compactMap(\.brokerKey)
             + DynamicSetting.allCases.map(\.rawValue)
@@ -67,7 +67,8 @@ struct SettingChangeLog: Sendable {
             let values = [old[key], new[key]].map { value in
                 value.map { shows(key) ? EventLog.value($0) : "(hidden)" } ?? "(default)"
             }
-            // A move sets and deletes its throttle on every topic, which must not crowd out the rest.
+            // A reassignment sets and deletes its throttle on every topic. Those lines have their
+            // own rate limit, so that they do not displace the others.
             (key.contains(".throttled.") ? moves : configs).info(
                 "a configuration changed",
                 [
@@ -78,7 +79,7 @@ struct SettingChangeLog: Sendable {
         }
     }
 
-    /// Kafka's responses have no place for a warning.
+    /// Logs the warning, because Kafka's responses have no field for one.
     private func warnOfUncleanElections(
         _ old: [String: String],
         _ new: [String: String],

@@ -19,13 +19,13 @@ import Synchronization
 /// | a partition's offsets | its leader |
 /// | a group's members, offsets and lag | its coordinator |
 final class TopicAndGroupMetrics: Sendable {
-    /// What a scrape has read.
+    /// The data that a scrape has read.
     struct Sources: Sendable {
         let view: ClusterView
         let statuses: [PartitionStatus]
         /// This node's replicas, sorted.
         let replicas: [(id: TopicPartition, statistics: ReplicaStatistics)]
-        /// From before the first replica was read until after the last, by the monotonic clock.
+        /// The monotonic time from before the first replica was read until after the last.
         let readDuring: ClosedRange<Int64>
         let groups: [GroupLag]
         let disk: DiskSpace?
@@ -53,7 +53,9 @@ final class TopicAndGroupMetrics: Sendable {
     /// Whether any series fits; otherwise a scrape need not read the groups.
     var isEnabled: Bool { maxSeries > 0 }
 
-    /// Sums come before the series of partitions, so the limit takes the details first.
+    /// Rebuilds the series.
+    ///
+    /// Sums are added before the series of partitions, so the limit drops the details first.
     func update(_ sources: Sources) {
         var set = SeriesSet(limit: maxSeries)
         let leadsMetadata = sources.view.metadataLeader == sources.view.nodeID
@@ -92,7 +94,7 @@ struct SeriesSet: Sendable {
 
     subscript(family: SeriesFamily) -> [MetricsRegistry.Sample] { samples[family.rawValue] }
 
-    /// Takes all or none, so that a sum over a topic's partitions is right or absent.
+    /// Adds all series or none, so that a sum over a topic's partitions is either right or absent.
     mutating func add(_ series: [Series]) {
         guard series.count <= remaining else { return omitted += series.count }
         remaining -= series.count
@@ -206,7 +208,8 @@ struct SeriesSet: Sendable {
     }
 }
 
-/// A node's traffic per topic; unlike a sum over its replicas, it does not fall when one leaves.
+/// A node's traffic per topic; unlike a sum over its replicas, it does not fall when a replica
+/// leaves.
 struct TopicTraffic: Sendable {
     private var totals: [String: Traffic] = [:]
     private var last: [TopicPartition: Traffic] = [:]
@@ -217,7 +220,7 @@ struct TopicTraffic: Sendable {
         _ replicas: [(id: TopicPartition, statistics: ReplicaStatistics)],
         readDuring time: ClosedRange<Int64>
     ) -> [String: Traffic] {
-        // The older readings of a concurrent scrape would pass for counters that have restarted.
+        // The older readings of a concurrent scrape would look like counters that have restarted.
         guard time.lowerBound >= lastRead else { return totals }
         var next: [String: Traffic] = [:]
         for (id, replica) in replicas {
@@ -233,7 +236,7 @@ struct TopicTraffic: Sendable {
 }
 
 extension Array {
-    /// The runs of neighbours with the same key.
+    /// The runs of adjacent elements with the same key.
     fileprivate func runs(by key: (Element) -> String) -> [(String, ArraySlice<Element>)] {
         var runs: [(String, ArraySlice<Element>)] = []
         var rest = self[...]

@@ -6,10 +6,10 @@ import KafkaServer
 import NodeCore
 import Platform
 
-/// Lists the Kafka connections of all nodes, and gives this node's to the others.
+/// Lists the Kafka connections of all nodes, and serves this node's connections to the others.
 ///
-/// Each node filters and orders its own before it applies the limit, so the first rows of the merged
-/// list are the first of the whole cluster.
+/// Each node filters and sorts its connections before it applies the limit, so the first rows of
+/// the merged list are the first of the whole cluster.
 package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
     /// Why a node's connections are unknown.
     private enum Absence: String, Error {
@@ -27,12 +27,12 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         request: ConnectionQuery.layout,
         response: .rest
     )
-    /// Within the admin port's deadline, so that the other nodes' rows still arrive.
+    /// Shorter than the admin port's deadline, so that the other nodes' rows still arrive.
     private static let timeout = Int64.seconds(3)
 
     private let cluster: ClusterState
     private let server: SocketServer
-    /// Takes what grows with the number of connections off the loops.
+    /// Runs work that grows with the number of connections outside the event loops.
     private let worker: Worker
 
     package init(_ cluster: ClusterState, server: SocketServer, worker: Worker) {

@@ -8,7 +8,7 @@ import Security
 
 /// Which connections a caller asks for, and in what order.
 ///
-/// An empty text and port 0 match all.
+/// An empty text or port 0 matches all connections.
 struct ConnectionQuery: Sendable, BinaryCodable {
     enum Sort: String, CaseIterable, BinaryCodable {
         case throughput, `in`, out, requests, bytes, idle, age
@@ -16,7 +16,7 @@ struct ConnectionQuery: Sendable, BinaryCodable {
 
     private enum Order: String, CaseIterable, BinaryCodable { case asc, desc }
 
-    /// So many of the longest rows fit into one call between nodes.
+    /// This many rows of the maximum length fit into one call between nodes.
     static let maxRows = 1_000
 
     let showsLogins: Bool
@@ -44,7 +44,8 @@ struct ConnectionQuery: Sendable, BinaryCodable {
 }
 
 extension ConnectionQuery {
-    /// The token's holder and anonymous callers must not learn who has logged in, or from where.
+    /// Parses a query; the token's holder and anonymous callers must not learn who has logged in,
+    /// or from where.
     init(_ parameters: ConsoleParameters, for caller: ConsoleCaller.Kind) throws(ConsoleError) {
         func text(_ name: String) throws(ConsoleError) -> String {
             let text = try parameters.text(name, default: "", maxBytes: 1 << 10)
@@ -96,7 +97,7 @@ extension ConnectionQuery {
         }
     }
 
-    /// The rows within the limit, in order; every node orders ties alike.
+    /// The first rows up to the limit, sorted; every node breaks ties in the same way.
     func first(of rows: [ConnectionRow]) -> [ConnectionRow] {
         let keys = rows.map { (order == .asc ? key($0) : -key($0), $0.node, $0.id) }
         return rows.indices.sorted { keys[$0] < keys[$1] }.prefix(limit).map { rows[$0] }

@@ -7,10 +7,10 @@ import Security
 
 /// A connection as the list shows it.
 ///
-/// An empty text is an unknown or hidden one.
+/// An empty text means that the value is unknown or hidden.
 struct ConnectionRow: Sendable, BinaryCodable {
     enum Login: UInt8, BinaryCodable {
-        /// The listener admits the client without one.
+        /// The listener admits the client without a login.
         case anonymous
         case pending
         case done
@@ -68,13 +68,13 @@ struct ConnectionRow: Sendable, BinaryCodable {
 }
 
 extension ConnectionRow {
-    /// Whether the caller may not see its principal and address.
+    /// Whether the caller may not see the connection's principal and address.
     var isHidden: Bool { host.isEmpty }
     var address: String { isHidden ? "" : "\(SocketAddress(host: host, port: port))" }
 
-    /// Without `showsLogins`, only an anonymous client has its principal and address.
+    /// Without `showsLogins`, only an anonymous client's row has a principal and an address.
     ///
-    /// The others' never enter the row, so no filter can probe for them.
+    /// Those of other clients never enter the row, so no filter can probe for them.
     init(_ report: ConnectionReport, node: Int32, showsLogins: Bool) {
         let settings = report.client.listener
         (self.node, id) = (node, Int64(report.number))
@@ -102,7 +102,7 @@ extension ConnectionRow {
         (total, rates) = (report.total, report.rates)
     }
 
-    /// A protocol string as text; one that is cut ends in an ellipsis.
+    /// A protocol string as text, ending in an ellipsis if it was cut.
     static func shortened(_ text: String) -> String {
         guard text.utf8.count > maxTextBytes else { return text.wireText }
         // A scalar stands for at least one byte.
@@ -135,7 +135,7 @@ extension ConnectionTraffic.Rates: BinaryCodable {
         .then(\.bytesIn)
         .then(\.bytesOut)
 
-    /// Rounded up, so that only a silent connection has a rate of 0.
+    /// The rates, rounded up so that only an idle connection has a rate of 0.
     var json: JSONValue {
         func whole(_ rate: Double) -> JSONValue { .optional(Int64(exactly: rate.rounded(.up))) }
         return .object([

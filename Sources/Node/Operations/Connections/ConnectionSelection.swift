@@ -4,10 +4,10 @@ import KafkaServer
 /// One node's response to a ``ConnectionQuery``.
 struct ConnectionSelection: Sendable, BinaryCodable {
     let open: Int
-    /// The open connections whose principal and address the caller may not see.
+    /// The number of open connections whose principal and address the caller may not see.
     let hidden: Int
     let matching: Int
-    /// Of all that match, also beyond the limit.
+    /// The total rates of all matching connections, including those beyond the limit.
     let rates: ConnectionTraffic.Rates
     private(set) var rows: [ConnectionRow] = []
 

@@ -42,7 +42,7 @@ package final class ActivityRecorder: Sendable {
         began = loop.clock.monotonicNanoseconds
     }
 
-    /// Samples for as long as the recorder lives.
+    /// Takes samples until the recorder is deallocated.
     package func start(release: String) {
         activity.withLock { $0.release = release }
         Task(executorPreference: loop) { [weak self, loop] in
@@ -90,7 +90,7 @@ package final class ActivityRecorder: Sendable {
         func microseconds(_ quantile: Double) -> Int64 {
             LatencyHistogram.nanoseconds(atQuantile: quantile, of: counts).map { $0 / 1_000 } ?? -1
         }
-        // What has added up over missed ticks would be a spike.
+        // Counts that added up over missed ticks are averaged, or they would show as a spike.
         let elapsed = (now.nanoseconds - before.nanoseconds) / 1_000_000
         let intervals = max(1, (elapsed + interval / 2) / interval)
         let sample = NodeActivity.Sample(

@@ -54,7 +54,7 @@ struct ClientPages {
         }
     }
 
-    /// Each instance once, from the node that it pushed to last.
+    /// Collects one report per client instance, from the node that it pushed to last.
     private func gather(_ id: KafkaUUID?) async -> (found: [Found], missing: [Int32]) {
         guard client.image.featureLevel >= .level3 else { return ([], []) }
         let responses = await client.concurrently(client.cluster.nodeIDs) { [client] node in
@@ -78,8 +78,10 @@ struct ClientPages {
         }
     }
 
-    /// Users and addresses are not in the metrics, so the token's holder gets none, and an
-    /// anonymous caller only those of clients that needed no login either.
+    /// Whether the caller may see a client's user and address.
+    ///
+    /// These are not in the metrics, so the token's holder sees none, and an anonymous caller only
+    /// those of anonymous clients.
     private func maySeeOrigin(of report: ClientReport) -> Bool {
         client.caller.kind == .user || client.caller.kind == .anonymous && report.origin.isAnonymous
     }

@@ -21,7 +21,7 @@ struct ConfigurationPages {
         try await entries(of: id, type: .group, on: nil)
     }
 
-    /// Without the keys of the other types of groups.
+    /// A share group's configuration, without the keys of other group types.
     func shareGroup(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
         let id = try parameters.text("id").asWireString
         try client.require(.describeConfigs, on: .group(id), for: .describeConfigs)
@@ -36,7 +36,7 @@ struct ConfigurationPages {
         ])
     }
 
-    /// Null if the caller may not see it.
+    /// A topic's configuration; null if the caller may not see it.
     func topic(_ name: String) async throws(ConsoleError) -> JSONValue {
         guard client.maySendRequests,
             client.access(.describeConfigs).allows(.describeConfigs, on: .topic(name))
@@ -44,7 +44,7 @@ struct ConfigurationPages {
         return .array(try await entries(ofTopic: name).map { .object(Self.members(of: $0)) })
     }
 
-    /// Only the node itself knows its settings.
+    /// A node's settings, requested from that node because no other knows them.
     func node(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
         try client.require(.describeConfigs, on: .cluster, for: .describeConfigs)
         let id = Int32(try parameters.integer("id", in: 0...Int(Int32.max)))

@@ -21,7 +21,7 @@ import Security
 /// | the token's holder | all | none | none |
 struct ConsoleClient: Sendable {
     static let callTimeout = Int64.seconds(2)
-    /// Within the admin port's deadline, so that a change's own error arrives.
+    /// Shorter than the admin port's deadline, so that a change's own error reaches the caller.
     static let changeTimeoutMilliseconds: Int32 = 4_000
     private static let changeCallTimeout = Int64.milliseconds(
         Int64(changeTimeoutMilliseconds) + 200
@@ -54,12 +54,15 @@ struct ConsoleClient: Sendable {
 
     // MARK: Rights
 
-    /// A refusal is audited under the name of `api`, the Kafka request that tells the same.
+    /// The caller's access; a refusal is audited under `api`, the equivalent Kafka request.
     func access(_ api: APIKey) -> Access {
         Access(caller.kind == .token ? nil : control, client: caller.identity, api: api)
     }
 
-    /// `name` is for a resource that the caller has not named itself, but may know.
+    /// Throws unless the ACLs allow the operation.
+    ///
+    /// `name` goes into the error, for a resource that the caller has not named itself but may
+    /// know.
     func require(
         _ operation: AclOperation,
         on resource: AclResource,
@@ -119,7 +122,8 @@ struct ConsoleClient: Sendable {
         return ConsoleError(403, "\(reason); log in as a user")
     }
 
-    /// The refusal comes first, so that it says nothing of whether the topic exists.
+    /// Looks up a topic after checking the ACLs, so that a refusal does not reveal whether it
+    /// exists.
     func topic(
         _ name: String,
         for operation: AclOperation,
@@ -141,7 +145,7 @@ struct ConsoleClient: Sendable {
         node == cluster.nodeID || image.featureLevel >= .level2 && cluster.hears(node)
     }
 
-    /// The results of `body` for all items at once, in their order.
+    /// Runs `body` for all items concurrently, and returns the results in the items' order.
     func concurrently<Item: Sendable, Value: Sendable>(
         _ items: [Item],
         _ body: @escaping @Sendable (Item) async throws -> Value
@@ -250,7 +254,7 @@ struct ConsoleClient: Sendable {
         return response
     }
 
-    /// With `acks=all`, and only once: a failure never duplicates the batch.
+    /// Produces with `acks=all`, and only once, so a failure never duplicates the batch.
     func produce(
         _ batch: ByteSlice,
         to partition: Int32,
@@ -317,7 +321,7 @@ struct ConsoleClient: Sendable {
         return results
     }
 
-    /// A result for every partition.
+    /// The offset bounds, or an error, for every partition.
     func bounds(
         of partitions: [Int32],
         in topic: MetadataImage.Topic,
@@ -334,7 +338,8 @@ struct ConsoleClient: Sendable {
         in partitions: [Int32],
         of topic: MetadataImage.Topic
     ) async -> [(partition: Int32, offsets: Range<Int64>)] {
-        // In this order, so that a record that arrives in between does not count as hidden.
+        // The ends are read first, so that a record that arrives in between does not count as
+        // hidden.
         let ends = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: false)
         let stable = await offsets(at: .latest, of: partitions, in: topic, isReadCommitted: true)
         return partitions.sorted().compactMap { index in
@@ -365,7 +370,7 @@ struct ConsoleClient: Sendable {
 }
 
 extension Array {
-    /// The result of a request about one thing.
+    /// The only result of a request about one item.
     func only() throws(ConsoleError) -> Element {
         guard let first, count == 1 else {
             throw ConsoleError(500, "the node responded with \(count) results instead of one")
@@ -373,7 +378,7 @@ extension Array {
         return first
     }
 
-    /// The result of a request about one thing; throws the error in that result, if any.
+    /// The only result of a request about one item; throws the error in that result, if any.
     @discardableResult
     func onlySuccess() throws(ConsoleError) -> Element where Element: ItemResult {
         let result = try only()
@@ -388,7 +393,7 @@ extension ConsoleError {
         "the group has members; stop its consumers first"
     )
 
-    /// `nil` for Kafka's code of success.
+    /// `nil` if the Kafka error code means success.
     init?(code: Int16, message: String? = nil) {
         let error = ErrorCode(rawValue: code) ?? .unknownServerError
         let text = message.flatMap { $0.isEmpty ? nil : $0.wireText } ?? error.name

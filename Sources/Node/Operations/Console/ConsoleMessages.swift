@@ -3,17 +3,17 @@ import KafkaMessages
 import NodeCore
 import Security
 
-/// A Kafka request that the console sends in its user's name, here or to another node.
+/// A Kafka request that the console sends on behalf of its user, to this node or another.
 ///
-/// The response is Kafka's without its length, or empty if the node would close the connection, or
-/// ``loginRequired``.
+/// The response is the Kafka response without its length prefix, or empty if the node would close
+/// the connection, or ``loginRequired``.
 struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
-    /// Nodes below feature level 3 do not take these.
+    /// Nodes below feature level 3 do not accept these requests.
     static let writes: [APIKey] = [.produce, .deleteGroups, .alterShareGroupOffsets]
 
-    /// All that the console sends to another node; none waits for long.
+    /// All requests that the console sends to another node; none of them waits for long.
     ///
-    /// Nodes below feature level 4 do not take OffsetFetch.
+    /// Nodes below feature level 4 do not accept OffsetFetch.
     private static let apis: [APIKey] =
         writes + [
             .fetch, .listOffsets, .offsetCommit, .describeGroups, .consumerGroupDescribe,
@@ -38,7 +38,7 @@ struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
         return (try? reader.read(Int16.self)).flatMap(APIKey.init)
     }
 
-    /// Whether it reads or changes a partition, or changes a group.
+    /// Whether the request reads or changes a partition, or changes a group.
     var touchesData: Bool {
         (Self.writes + [.fetch, .listOffsets, .offsetCommit]).contains { $0 == api }
     }
@@ -64,14 +64,15 @@ struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
 
 /// A node's load, now and in the last minutes.
 struct NodeActivity: Sendable, Equatable, BinaryCodable {
-    /// What happened in one interval.
+    /// The traffic and latency of one interval.
     struct Sample: Sendable, Equatable, BinaryCodable {
-        /// Its end in milliseconds since 1970: a multiple of the interval, so that nodes agree.
+        /// The interval's end in milliseconds since 1970: a multiple of its length, so that nodes
+        /// agree.
         var time: Int64
         var bytesIn: Int64
         var bytesOut: Int64
         var recordsIn: Int64
-        /// Of produces, in microseconds; -1 without any.
+        /// The produce latency in microseconds; -1 if there were no produces.
         var median: Int64
         var p99: Int64
 

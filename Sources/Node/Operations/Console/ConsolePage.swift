@@ -34,7 +34,7 @@ extension JSONValue {
     /// A protocol string, with U+FFFD for bytes that are not UTF-8.
     static func wire(_ text: String?) -> JSONValue { .optional(text?.wireText) }
 
-    /// As a string, which JavaScript does not round.
+    /// An offset as a string, which JavaScript does not round.
     static func offset(_ offset: Int64?) -> JSONValue { .optional(offset.map { "\($0)" }) }
 
     static func integers(_ numbers: [Int32]) -> JSONValue { .array(numbers.map { .integer($0) }) }

@@ -36,7 +36,8 @@ struct ConsoleRegistry: Sendable {
         return .topic(RegistryPermission(.describe, subject: stored).name.asWireString)
     }
 
-    /// Checks what the change will, so that its plan is refused where it would be.
+    /// Reads the subject and checks the same ACLs as the change, so that a plan is refused if the
+    /// change would be.
     func subject(
         in parameters: ConsoleParameters,
         for operation: AclOperation
@@ -65,7 +66,7 @@ struct ConsoleRegistry: Sendable {
         }
     }
 
-    /// `nil` for what does not exist.
+    /// Returns `nil` if the resource does not exist.
     func find(
         _ path: [String],
         _ query: [String: String] = [:],
@@ -78,7 +79,7 @@ struct ConsoleRegistry: Sendable {
         }
     }
 
-    /// Ascending, with those that are deleted softly.
+    /// The subject's versions in ascending order, including soft-deleted ones.
     func versions(of subject: String) async throws(ConsoleError) -> [(number: Int, isDeleted: Bool)]
     {
         func numbers(_ list: ExactJSON?) -> [Int] {
@@ -90,9 +91,10 @@ struct ConsoleRegistry: Sendable {
         return all.sorted().map { ($0, !live.contains($0)) }
     }
 
-    /// A registry without a leader takes longer to fail than a scan may take, so it does not wait.
+    /// Looks up a schema with a timeout, because a registry without a leader takes longer to fail
+    /// than a scan may take.
     ///
-    /// `subject` is that of the record's topic, or names the context.
+    /// `subject` is the subject of the record's topic, or names the context.
     func schema(
         _ identifier: SchemaIdentifier,
         subject: String

@@ -8,7 +8,7 @@ import Platform
 import RaftRuntime
 import Security
 
-/// What a node does for the console of any node, its own included.
+/// Serves requests from the console of any node, including this one.
 ///
 /// A request goes through the router like one from a connection, so the same code authorizes,
 /// audits and handles it.
@@ -78,16 +78,17 @@ package final class ConsoleService: NodeCallHandler {
     /// Whether an anonymous caller may read this node's records and commit offsets here.
     var admitsAnonymousToData: Bool { listeners.allSatisfy(\.admitsAnonymousClients) }
 
-    /// An anonymous caller's Kafka requests get no more than from this node's own console.
+    /// Limits an anonymous caller's Kafka requests to what this node's own console would allow.
     ///
-    /// Other nodes cannot decide that: the metadata does not say which listeners require certificates.
+    /// Other nodes cannot decide that: the metadata does not say which listeners require
+    /// certificates.
     private func admits(_ request: ForwardedRequest) -> Bool {
         guard request.principal == .anonymous else { return true }
         return request.touchesData
             ? admitsAnonymousToData : listeners.contains(where: \.admitsAnonymousClients)
     }
 
-    /// Empty if a connection would be closed instead.
+    /// The response to a request; empty if a connection would be closed instead.
     func respond(to request: ForwardedRequest) async -> ByteSlice {
         var listener = listeners[0]
         listener.name = "admin"
@@ -118,7 +119,7 @@ package final class ConsoleService: NodeCallHandler {
         return await reader.run { Self.read(rope)?.dropFirst(4) ?? ByteSlice() }
     }
 
-    /// Blocks: a fetch may respond with regions of files.
+    /// Reads a response into memory; it blocks, because a fetch may respond with regions of files.
     private static func read(_ rope: ByteRope) -> ByteSlice? {
         var whole = ByteRope()
         for piece in rope.pieces {

@@ -8,7 +8,7 @@ import Registry
 import Security
 import ShareDelivery
 
-/// What the console's pages read.
+/// The services that the console's pages read from.
 package struct ConsoleSources: Sendable {
     package let service: ConsoleService
     let admin: any AdminView

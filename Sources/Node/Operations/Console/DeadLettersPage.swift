@@ -13,7 +13,8 @@ struct DeadLettersPage {
 
     let client: ConsoleClient
 
-    /// The caller must be allowed to read it, and the configuration that names it.
+    /// The group's dead-letter topic; the caller must be allowed to read it, and the configuration
+    /// that names it.
     func topic(of group: String) throws(ConsoleError) -> String? {
         try client.requireDataAccess()
         try client.require(.describeConfigs, on: .group(group), for: .describeConfigs)
@@ -49,7 +50,7 @@ struct DeadLettersPage {
         ])
     }
 
-    /// Empty if it is not known.
+    /// The requeue progress per partition; empty if it is unknown.
     private func progress(
         of group: String,
         in topic: MetadataImage.Topic
@@ -66,7 +67,7 @@ struct DeadLettersPage {
         _ letter: DeadLetter,
         _ progress: RequeueProgress?
     ) -> RecordScan.Annotation {
-        // Whoever may write to the topic chooses these texts.
+        // Any client that may write to the topic controls these texts, so their length is limited.
         func text(_ text: String?) -> JSONValue {
             .optional(text.map { String($0.wireText.unicodeScalars.prefix(maxTextLength)) })
         }

@@ -3,7 +3,7 @@ import Patterns
 
 /// One comparison of a ``FieldFilter``, as in `value.total >= 100`.
 struct FieldCondition: Sendable {
-    /// Longer ones first, since they begin like the shorter ones.
+    /// Longer operators come first, since they begin like the shorter ones.
     enum Comparison: String, CaseIterable {
         case notEqual = "!="
         case atLeast = ">="
@@ -23,9 +23,11 @@ struct FieldCondition: Sendable {
     let path: [String]
     let test: Test
 
-    /// A field that the record lacks meets no condition; in an array, any item may.
+    /// Whether the condition holds; never for a missing field, and for an array if it holds for any
+    /// item.
     ///
-    /// Patterns take their worst-case steps from `budget`, and match nothing once it is negative.
+    /// Patterns subtract their worst-case steps from `budget`, and match nothing once it is
+    /// negative.
     func holds(in document: FieldFilter.Document, budget: inout Int) -> Bool {
         func holds(in json: ExactJSON, at path: ArraySlice<String>) -> Bool {
             switch json {

@@ -3,7 +3,7 @@ import JSONParsing
 
 /// Conditions on a record's fields, as in `value.total >= 100 and (key = a or key matches ^b)`.
 struct FieldFilter: Sendable {
-    /// What a condition looks at.
+    /// The part of a record that a condition tests.
     enum Part: Equatable, Sendable {
         case key, value
         case header(String)
@@ -40,7 +40,7 @@ struct FieldFilter: Sendable {
     }
 
     static let maxBytes = 1_024
-    /// For one record: the bytes that patterns search, times the patterns' instructions.
+    /// The limit per record on the bytes that patterns search, times the patterns' instructions.
     static let maxPatternSteps = 64 << 20
 
     private var root: Expression?
@@ -52,7 +52,8 @@ struct FieldFilter: Sendable {
     /// Compiles patterns, so it runs on a worker.
     init(_ text: String) throws(ConsoleError) {
         guard !text.allSatisfy(\.isWhitespace) else { return }
-        // In release 0.3.0 a quote was part of a name. Its filters still find what they found.
+        // In release 0.3.0 a quote was part of a name. Filters in that syntax still match the same
+        // records.
         var earlier = FieldFilterParser(text, syntax: .conjunction)
         var parser = FieldFilterParser(text, syntax: .full)
         let literal = try? earlier.parse()
@@ -65,7 +66,7 @@ struct FieldFilter: Sendable {
         }
     }
 
-    /// `nil` if the answer would take more than ``maxPatternSteps``.
+    /// Whether the record matches; `nil` if deciding would take more than ``maxPatternSteps``.
     func matches(_ read: (Part) -> Document?) -> Bool? {
         guard let root else { return true }
         var documents: [(part: Part, document: Document?)] = []

@@ -13,12 +13,12 @@ struct FieldFilterParser {
     typealias Expression = FieldFilter.Expression
 
     enum Syntax {
-        /// That of release 0.3.0: comparisons that `and` joins, and no quoted names.
+        /// The syntax of release 0.3.0: comparisons joined by `and`, and no quoted names.
         case conjunction
         case full
     }
 
-    /// Of parentheses and `not`.
+    /// The maximum nesting of parentheses and `not`.
     static let maxDepth = 16
     static let maxConditions = 32
     static let maxPatterns = 4
@@ -139,7 +139,8 @@ struct FieldFilterParser {
         }
     }
 
-    /// Without quotes it ends at a space, and within parentheses also at a `)` that it did not open.
+    /// Reads a value; an unquoted one ends at a space, and within parentheses also at a `)` that it
+    /// did not open.
     private mutating func value() throws(ConsoleError) -> String {
         defer { skipWhitespace() }
         if let text = try quoted() { return text }
@@ -179,7 +180,7 @@ struct FieldFilterParser {
         return true
     }
 
-    /// In any case.
+    /// Skips `word` if it comes next, ignoring case.
     private mutating func skip(word: String) -> Bool {
         let found = rest.prefix { !$0.isWhitespace && !"(\"'".contains($0) }
         guard found.lowercased() == word else { return false }

@@ -41,7 +41,7 @@ struct GroupPages {
         return (await statistics.lag(of: visible), isComplete)
     }
 
-    /// An id that is not UTF-8 is found by the text that the list shows for it.
+    /// Finds a group; an id that is not UTF-8 is found by the text that the list shows for it.
     func find(_ text: String) async throws(ConsoleError) -> GroupLag {
         let id = String(wireBytes: text.utf8)
         try client.require(.describe, on: .group(id), for: .describeGroups)
@@ -106,7 +106,8 @@ struct GroupPages {
                 client: client
             ).read(summary.type)
             : nil
-        // A partition without a commit has no lag, which would have its end.
+        // A partition without a commit has no lag to take its end offset from, so that is read
+        // separately.
         let assigned = Set((described?.members ?? []).flatMap { $0.assignment.map(\.topic) })
         let known = assigned.filter { client.image.topic($0) != nil }.sorted()
         let logs = known.isEmpty ? [:] : await client.statistics.partitions(of: known)
@@ -120,7 +121,7 @@ struct GroupPages {
             var owners: [TopicPartition: String] = [:]
             let listed = described?.members.map { member in
                 let assignment = member.assignment.filter { access.isVisible($0.topic) }
-                // A share group's members have their partitions in common.
+                // A share group's members share their partitions, so no member owns one.
                 for (topic, partitions) in assignment where !isShare {
                     // A classic group's leader may assign anything.
                     let existing = client.image.topic(topic)?.partitions
@@ -173,7 +174,8 @@ struct GroupPages {
         return .object(["epoch": .integer(topology.epoch), "subtopologies": .array(parts)])
     }
 
-    /// The warnings about a share group's configuration; `nil` if the caller may not see that.
+    /// The warnings about a share group's configuration; `nil` if the caller may not see the
+    /// configuration.
     private func warnings(of group: GroupLag) -> [String]? {
         let id = group.summary.id
         guard group.summary.type == .share else { return [] }
@@ -183,7 +185,7 @@ struct GroupPages {
         return client.sources.shares.inspector.warnings(of: id, topics: group.topics).map(\.message)
     }
 
-    /// Of the partitions that have a commit or an owner.
+    /// The offsets of the partitions that have a commit or an owner.
     private static func offsets(
         of group: GroupLag,
         _ owners: [TopicPartition: String],
@@ -206,7 +208,8 @@ struct GroupPages {
         }
     }
 
-    /// The sums for a share group, each null if a partition's is unknown; null for other groups.
+    /// A share group's delivery totals, each null if a partition's figure is unknown; null for
+    /// other groups.
     private static func deliveries(in partitions: [PartitionLag?], of type: GroupType) -> JSONValue
     {
         guard type == .share else { return .null }
@@ -228,6 +231,6 @@ struct GroupPages {
 }
 
 extension GroupLag {
-    /// Sorted.
+    /// The group's topics, sorted.
     var topics: [String] { Set(partitions.map(\.id.topic)).sorted() }
 }

@@ -2,21 +2,21 @@ import Platform
 
 /// Finds the newest matching records of several partitions, by reading each backwards.
 ///
-/// A log can only be read forwards, so each round scans a window below what is known, and windows
-/// grow. A partition is read only while it may hold a record newer than the oldest of the page.
-/// Partitions are merged by time, and each keeps the order of its offsets.
+/// A log can only be read forwards, so each round scans a window below the scanned offsets, and the
+/// windows grow. A partition is read only while it may hold a record newer than the oldest of the
+/// page. Partitions are merged by time, and each keeps the order of its offsets.
 struct NewestRecords: Sendable {
     private struct Partition {
         let index: Int32
         let start: Int64
         let end: Int64
-        /// All from here to `end` has been scanned.
+        /// All offsets from here to `end` have been scanned.
         var floor: Int64
         /// The time of the lowest record scanned, whether it matches or not.
         var floorTime = Int64.max
         var window: Int64 = 1
         var isReadable: Bool
-        /// Ascending.
+        /// In ascending order of offsets.
         var matches: [RecordScan.Match] = []
 
         var hasMore: Bool { isReadable && floor > start }
@@ -27,11 +27,12 @@ struct NewestRecords: Sendable {
         let records: [JSONValue]
         /// Where each partition's next page ends; `nil` if nothing older exists.
         let older: [(index: Int32, position: Int64)]?
-        /// The partitions of which nothing was read before a limit was reached.
+        /// The partitions from which nothing was read before a limit was reached.
         let unreached: [Int32]
     }
 
-    /// A window with so many records does not grow, since one that a limit cuts short is lost.
+    /// A window with this many records stops growing, since a window that a limit cuts short is
+    /// discarded.
     private static let fullWindow = 1_000
 
     private let limit: Int
@@ -52,7 +53,7 @@ struct NewestRecords: Sendable {
         }
     }
 
-    /// What to scan next; nothing once the page is certain.
+    /// The windows to scan next; empty once the page is final.
     var windows: [RecordScan.Partition] {
         let (taken, left) = merge { _, _ in true }
         let oldest = isFull(taken) ? taken.map(\.timestamp).min() : nil
@@ -64,7 +65,7 @@ struct NewestRecords: Sendable {
         }
     }
 
-    /// Takes the windows after their scan.
+    /// Adds the results of scanned windows.
     mutating func add(_ windows: [RecordScan.Partition]) {
         let byIndex = Dictionary(windows.map { ($0.index, $0) }) { first, _ in first }
         for place in partitions.indices {
@@ -83,9 +84,9 @@ struct NewestRecords: Sendable {
         }
     }
 
-    /// Holds back what an unscanned record may be newer than.
+    /// The page, without matches that may be older than an unscanned record.
     ///
-    /// An unreached partition holds nothing back, or the next page might not get further.
+    /// An unreached partition holds no match back, or the next page might make no progress.
     var page: Page {
         let (taken, left) = merge { time, left in
             !zip(partitions, left).contains {
@@ -107,7 +108,7 @@ struct NewestRecords: Sendable {
         taken.count >= limit || taken.reduce(0) { $0 + $1.byteCount } >= RecordScan.maxResponseBytes
     }
 
-    /// The matches from the newest on, and how many each partition has left.
+    /// Merges the matches, newest first; also returns how many each partition has left.
     private func merge(
         while mayTake: (_ time: Int64, _ left: [Int]) -> Bool
     ) -> (taken: [RecordScan.Match], left: [Int]) {

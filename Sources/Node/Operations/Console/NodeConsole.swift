@@ -22,7 +22,7 @@ package final class NodeConsole: ConsoleBackend {
         }
     }
 
-    /// Each holds records that no budget counts.
+    /// The limit on concurrent scans, each of which holds records that no memory budget counts.
     static let maxScans = 4
 
     private let sources: ConsoleSources

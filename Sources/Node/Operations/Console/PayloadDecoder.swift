@@ -4,20 +4,20 @@ import Platform
 import SchemaRegistry
 import Schemas
 
-/// Decodes the keys and values of one scan, on its worker.
+/// Decodes the keys and values of one scan, on the scan's worker.
 ///
-/// A worker cannot wait for the registry, so a schema that is not known yet is noted in
-/// ``wanted``, and the scan goes on once it has been looked up.
+/// A worker cannot wait for the registry, so an unknown schema is noted in ``wanted``, and the scan
+/// continues once the schema has been looked up.
 struct PayloadDecoder: Sendable {
     enum Outcome {
-        /// It names no schema.
+        /// The payload names no schema.
         case plain
         case decoded(DecodedPayload, ResolvedSchema)
-        /// By a format that needs no schema.
+        /// Converted to text by a format that needs no schema.
         case converted(String, PayloadFormat)
         case failed(reason: String)
 
-        /// What filters see in place of the bytes.
+        /// The text that filters see in place of the bytes.
         var text: String? {
             switch self {
             case .decoded(let payload, _): payload.json
@@ -29,7 +29,8 @@ struct PayloadDecoder: Sendable {
 
     enum Part: String { case key, value }
 
-    /// The key's subject and the value's may have one id in different contexts.
+    /// Identifies a schema per part, because the key's and the value's subjects may have the same
+    /// id in different contexts.
     struct Name: Hashable, Sendable {
         let identifier: SchemaIdentifier
         let part: Part
@@ -51,7 +52,8 @@ struct PayloadDecoder: Sendable {
         part == .key ? formats.key : formats.value
     }
 
-    /// No schema has the id 0, with which every small big-endian number begins.
+    /// The schema that a payload names; never id 0, with which every small big-endian number
+    /// begins.
     private static func identifier(_ bytes: ByteSlice?, header: ByteSlice?) -> SchemaIdentifier? {
         guard let bytes, case let start = header ?? bytes, start.count >= 5, start[0] <= 1,
             let identifier = SchemaIdentifier(prefixOf: start.prefix(17).array)
@@ -94,7 +96,8 @@ struct PayloadDecoder: Sendable {
 
     /// The text to show for a listed record, if it is neither the bytes nor a schema's JSON.
     ///
-    /// Filters see neither the times nor a guessed number, so they find what they always found.
+    /// Filters see neither the formatted times nor a guessed number, so the display does not affect
+    /// what they match.
     func display(
         _ part: Part,
         _ bytes: ByteSlice,

@@ -5,7 +5,7 @@ import Schemas
 
 /// How a key or a value was written: the choices of `key_decoder` and `value_decoder`.
 enum PayloadFormat: String, CaseIterable, Sendable {
-    /// By its schema if it names one.
+    /// Decoded by its schema, if the payload names one.
     case auto
     case schema, text, json, hex
     /// Big-endian, as Kafka's serializers write them.

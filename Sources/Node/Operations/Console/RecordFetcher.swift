@@ -50,7 +50,7 @@ struct RecordFetcher {
             }
             var request = FetchRequest()
             (request.topics, request.isolationLevel) = ([asked], isReadCommitted ? 1 : 0)
-            // The records exist, so it waits only for memory or the object store.
+            // The records exist, so the fetch waits only for memory or the object store.
             (request.minBytes, request.maxWaitMs, request.maxBytes) = (
                 1, 500, Int32(Self.fetchBytes)
             )

@@ -7,12 +7,12 @@ import Platform
 import SchemaRegistry
 import Schemas
 
-/// Collects the matching records of fetched batches, and says where the next scan goes on.
+/// Collects the matching records of fetched batches, and tracks where the next scan continues.
 ///
 /// It decompresses and decodes, so it runs on a worker.
 struct RecordScan: Sendable {
     static let maxRecords = 100_000
-    /// Uncompressed.
+    /// Counted in uncompressed bytes.
     static let maxScannedBytes = 32 << 20
     static let maxResponseBytes = 4 << 20
     static let maxHeaders = 32
@@ -29,13 +29,13 @@ struct RecordScan: Sendable {
 
     struct Partition: Sendable {
         let index: Int32
-        /// The next offset to look at.
+        /// The next offset to scan.
         var position: Int64
         /// `nil` once the partition cannot be read.
         var end: Int64?
         fileprivate(set) var matches: [Match] = []
         fileprivate(set) var scanned = 0
-        /// Of the first record that was looked at.
+        /// The timestamp of the first scanned record.
         fileprivate(set) var firstTimestamp: Int64?
 
         /// Unless empty, the only offsets that are wanted; ascending.
@@ -63,10 +63,11 @@ struct RecordScan: Sendable {
     private var scannedBytes = 0
     private(set) var scanned = 0
     var payloads = PayloadDecoder()
-    /// Decoding has no cost that bytes would measure, so it ends by the clock.
+    /// Ends the scan by the clock, because bytes do not measure the cost of decoding.
     var deadline: (clock: any Clock, nanoseconds: Int64)?
     private var isLate = false
-    /// Selects dead letters, and gives members to put beside each, which is then under `record`.
+    /// Selects dead letters, and returns JSON members to add to each; the record then goes under
+    /// `record`.
     ///
     /// A letter is read from its last ``maxHeaders`` headers, where the broker puts its own.
     var annotate: (@Sendable (_ partition: Int32, DeadLetter) -> Annotation?)?
@@ -89,9 +90,10 @@ struct RecordScan: Sendable {
 
     var unfinished: [Partition] { partitions.filter(wantsMore) }
 
-    /// Goes through a fetch's response for the partition at `place`.
+    /// Scans a fetch response for the partition at `place`.
     ///
-    /// It stops at a record whose schema must be looked up, and can then take the response again.
+    /// It stops at a record whose schema must be looked up, and can then be called again with the
+    /// same response.
     mutating func take(_ data: FetchResponse.PartitionData, at place: Int, decoder: RecordDecoder) {
         var rest = data.records?.joined() ?? ByteSlice()
         var aborted = (data.abortedTransactions ?? []).sorted { $0.firstOffset > $1.firstOffset }
@@ -124,7 +126,7 @@ struct RecordScan: Sendable {
         if errors.count < 100 { errors.append((partitions[place].index, failure)) }
     }
 
-    /// False if a limit was reached within the batch, or a schema is wanted.
+    /// Scans a batch; false if a limit was reached within it, or a schema must be looked up.
     private mutating func walk(
         _ batch: RecordBatch,
         at place: Int,
@@ -165,7 +167,7 @@ struct RecordScan: Sendable {
                     payloads.prepare(.key, key, header: schemaHeaders.key)
                     payloads.prepare(.value, value, header: schemaHeaders.value)
                 }
-                // The rest of the batch only adds the schemas that it needs.
+                // The rest of the batch is walked only to collect the schemas that it needs.
                 guard payloads.wanted.isEmpty else { continue }
                 // Compaction may have removed the last offsets of the range.
                 if let end = partitions[place].end, offset >= end {
@@ -327,7 +329,7 @@ struct RecordScan: Sendable {
         }
     }
 
-    /// The cut never leaves a part of a character.
+    /// The first bytes up to `limit`, never cut within a UTF-8 character.
     private static func prefix(of bytes: ByteSlice, limit: Int) -> [UInt8] {
         var end = min(bytes.count, limit)
         while end < bytes.count, end > max(0, limit - 3), bytes[end] & 0xc0 == 0x80 { end -= 1 }
@@ -342,7 +344,7 @@ struct RecordScan: Sendable {
         ])
     }
 
-    /// Text is valid UTF-8 without NUL.
+    /// The bytes as text if they are valid UTF-8 without NUL, and otherwise as Base64.
     static func json(of bytes: ByteSlice, limit: Int) -> JSONValue {
         let start = prefix(of: bytes, limit: limit)
         let text = start.contains(0) ? nil : String(validating: start, as: UTF8.self)
@@ -353,7 +355,8 @@ struct RecordScan: Sendable {
         ])
     }
 
-    /// The earliest matches that fit a response; the positions go back to those that do not.
+    /// Returns the earliest matches that fit a response, and rewinds the positions to those that do
+    /// not.
     mutating func finish() -> [JSONValue] {
         var left = partitions.map { $0.matches[...] }
         var (records, bytes) = ([JSONValue](), 0)

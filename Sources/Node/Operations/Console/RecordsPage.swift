@@ -33,7 +33,7 @@ struct RecordsPage {
     private let conditions: String
     var emptyScan: RecordScan
 
-    /// `topic` stands in for the parameter.
+    /// `topic` is the default for the parameter of that name.
     init(
         _ parameters: ConsoleParameters,
         topic: String? = nil,
@@ -179,8 +179,8 @@ struct RecordsPage {
 
     /// Finds each partition's range.
     ///
-    /// One that cannot be read stays in the cursor; at -1, the end, if
-    /// its position is not known.
+    /// A partition that cannot be read stays in the cursor, at -1 (the end) if its position is
+    /// unknown.
     private func begin() async throws(ConsoleError) -> RecordScan {
         var scan = emptyScan
         if !conditions.isEmpty {

@@ -11,7 +11,7 @@ import Platform
 import RaftRuntime
 import Security
 
-/// Sends the requests of a ``Requeue`` in the name of the console's caller, each one once.
+/// Sends the requests of a ``Requeue`` on behalf of the console's caller, without retries.
 final class RequeueRequests: RequeueTransport, @unchecked Sendable {
     // Unchecked: used by the task of one console request.
 
@@ -19,13 +19,13 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
     struct Budget {
         var records = Int.max
         var bytes = Int.max
-        /// By the monotonic clock.
+        /// On the monotonic clock.
         var deadline = Int64.max
     }
 
     private static let recordsPerRead = 1_000
     private static let bytesPerRead = 4 << 20
-    /// A batch may have to travel to another node.
+    /// Limits a batch to the size of a call, because it may be sent to another node.
     private static let maxBatchBytes = PeerCalls.Limits().maxPayloadBytes - (64 << 10)
 
     var budget = Budget()
@@ -152,7 +152,7 @@ final class RequeueRequests: RequeueTransport, @unchecked Sendable {
 }
 
 extension ConsoleError {
-    /// For what a ``Requeue`` throws, or stops at.
+    /// Converts an error that a ``Requeue`` throws or stops at.
     init(requeue error: any Error) {
         self =
             switch error {

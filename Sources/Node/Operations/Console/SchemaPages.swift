@@ -8,7 +8,7 @@ import Security
 
 /// The console's list of subjects, and one subject's versions.
 struct SchemaPages {
-    /// Each row is a request to the registry.
+    /// The row limit is low because each row takes a request to the registry.
     static let maxRows = 100
 
     private let client: ConsoleClient
@@ -29,7 +29,7 @@ struct SchemaPages {
             return (all.count, page.select(all, sortedBy: \.self))
         }
         let results = await client.concurrently(names) { [registry] name in
-            // Without its context, a deleted subject would be looked for in the others.
+            // Without its context, a deleted subject would be searched for in the other contexts.
             let path = ["subjects", QualifiedSubject(name).fullText, "versions", "latest"]
             let latest = try await registry.find(path)
             return JSONValue.object([

@@ -62,7 +62,7 @@ struct SecurityPages {
         }
     }
 
-    /// As the audit log spells it.
+    /// A value's name, as the audit log spells it.
     private static func name(_ value: (some Any)?) -> JSONValue {
         .string(value.map { "\($0)" } ?? "unknown")
     }

@@ -9,14 +9,14 @@ import Security
 
 /// The exact key, value and headers of one record, whatever its size.
 struct StoredRecord: Sendable {
-    /// An empty header takes two bytes in a batch, and far more here.
+    /// Limits memory: an empty header takes two bytes in a batch, and far more here.
     static let maxHeaders = 10_000
 
     let partition: Int32
     let offset: Int64
     let key: ByteSlice?
     let value: ByteSlice?
-    /// `nil` if it has more than ``maxHeaders``.
+    /// `nil` if the record has more than ``maxHeaders``.
     let headers: [(key: ByteSlice, value: ByteSlice?)]?
 
     /// Needs Read on the topic, and also finds records that are not committed.

@@ -1,7 +1,8 @@
 /// Finds a text in bytes, in any ASCII case and in linear time (Knuth–Morris–Pratt).
 struct TextFilter: Sendable {
     private let pattern: [UInt8]
-    /// By the length of a matched prefix: that of its longest proper suffix that is a prefix too.
+    /// For each length of a matched prefix, the length of its longest proper suffix that is also a
+    /// prefix.
     private var fallback = [0, 0]
 
     init(_ text: String) {

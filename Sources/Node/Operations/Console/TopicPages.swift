@@ -141,7 +141,7 @@ struct TopicPages {
     }
 }
 
-/// What is known of all topics at one moment.
+/// The figures of all topics at one moment.
 private struct TopicFigures: Sendable {
     typealias Reader = (id: String, lag: Int64?)
 

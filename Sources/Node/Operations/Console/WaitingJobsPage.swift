@@ -75,7 +75,8 @@ struct WaitingJobsPage {
         return all.filter { $0.id.partition == index }
     }
 
-    /// Equal parts for the partitions with the most waiting jobs; what one cannot use goes to others.
+    /// Divides `limit` equally among the partitions with the most waiting jobs; an unused share
+    /// goes to the others.
     private static func divide(
         _ limit: Int,
         among partitions: [PartitionLag]
@@ -113,7 +114,7 @@ struct WaitingJobsPage {
         return response.jobs
     }
 
-    /// One topic after another, within the time of one scan.
+    /// Reads the jobs' keys, one topic after another, within the timeout of one scan.
     private func addKeys(to found: inout [Found]) async {
         guard client.mayTouchData else { return }
         let deadline = client.cluster.loop.clock.monotonicNanoseconds + RecordsPage.timeout

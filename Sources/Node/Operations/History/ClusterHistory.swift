@@ -12,8 +12,9 @@ import Synchronization
 
 /// The rates of topics and groups, now and over the last minutes: docs/decisions/0114.
 ///
-/// Each node records its own part, and a request sums the parts. What a node has not said in time
-/// is unknown, and so is the history of a release before feature level 4. Nothing here checks ACLs.
+/// Each node records its own part, and a request sums the parts. The part of a node that does not
+/// respond in time is unknown, and so is the history of a release before feature level 4. Nothing
+/// here checks ACLs.
 package final class ClusterHistory: NodeCallHandler {
     /// Workers encode and decode the responses of both calls.
     private static let trafficCall = NodeCall(
@@ -26,7 +27,8 @@ package final class ClusterHistory: NodeCallHandler {
         request: GroupHistoryRequest.layout,
         response: .rest
     )
-    /// Of `memory.bytes`, for topics; groups get as much again.
+    /// The history of topics may use `memory.bytes` divided by this, and that of groups as much
+    /// again.
     private static let memoryDivisor = 32
     private static let timeout = Int64.seconds(1)
     /// Lets the other nodes end the same interval before they are asked what has changed in it.
@@ -38,7 +40,7 @@ package final class ClusterHistory: NodeCallHandler {
     private let counters = CounterRates()
     private let traffic: TrafficHistory
     private let groups: GroupHistory
-    /// The nodes that last said which topics have changed.
+    /// The nodes that reported changed topics in the last interval.
     private let reporters = Mutex<Set<Int32>>([])
 
     package init(
@@ -80,7 +82,7 @@ package final class ClusterHistory: NodeCallHandler {
         await groups.record(interval) { await changedTopics() }
     }
 
-    /// `nil` if a node did not say, or has come or gone.
+    /// The topics that changed on any node; `nil` if a node did not respond, or has joined or left.
     private func changedTopics() async -> Set<KafkaUUID>? {
         if nodeCount > 1 { await cluster.loop.sleep(nanoseconds: Self.peerDelay) }
         let found: [Int32: TopicIDs] = await ask(.changedTopics)
@@ -103,7 +105,7 @@ package final class ClusterHistory: NodeCallHandler {
         return Array(found.values)
     }
 
-    /// Stands in for ``currentTraffic()``; `nil` unless a node of an earlier release is up.
+    /// The fallback for ``currentTraffic()``; `nil` unless a node of an earlier release is up.
     func counterWindow() async -> CounterRates.Window? {
         let livePeers: [Int32: UInt64] = cluster.network?.livePeers ?? [:]
         let isMixed = livePeers.values.contains { NodeIncarnation.supportedLevel(of: $0) < .level4 }

@@ -13,7 +13,7 @@ import Synchronization
 ///
 /// A group's lag is read again only if it or one of its topics has changed.
 final class GroupHistory: Sendable {
-    /// A figure in one topic; with the zero id, in all.
+    /// A figure for one topic, or with the zero id for all topics.
     private struct TopicCount: Equatable {
         static let unknown = [TopicCount(topic: .zero, count: nil)]
 
@@ -31,7 +31,8 @@ final class GroupHistory: Sendable {
         var lastDeferral = Int64.min
     }
 
-    /// The partitions of groups whose lag is read in one interval; a batch may exceed it.
+    /// The limit on group partitions whose lag is read in one interval; the last batch may exceed
+    /// it.
     static let maxPartitions = 20_000
     private static let readTimeout = Int64.seconds(2)
     private static let groupsPerBatch = 256

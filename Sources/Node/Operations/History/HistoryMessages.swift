@@ -1,13 +1,13 @@
 import Bytes
 import KafkaMessages
 
-/// What a node asks another's ``TrafficHistory``; since feature level 4.
+/// A request to another node's ``TrafficHistory``; since feature level 4.
 enum TrafficRequest: Sendable, Equatable, BinaryCodable {
-    /// Answered by a ``CurrentTraffic``.
+    /// The response is a ``CurrentTraffic``.
     case current
-    /// Answered by ``TopicIDs``.
+    /// The response is a ``TopicIDs``.
     case changedTopics
-    /// Answered by a ``NodeHistory`` of ``TrafficFigures``.
+    /// The response is a ``NodeHistory`` of ``TrafficFigures``.
     case history(TopicIDs)
 
     static let layout = Layout<Self>(cases: [
@@ -17,7 +17,8 @@ enum TrafficRequest: Sendable, Equatable, BinaryCodable {
     ])
 }
 
-/// What a node asks another's ``GroupHistory``; answered by a ``NodeHistory`` of ``GroupFigures``.
+/// A request to another node's ``GroupHistory``; the response is a ``NodeHistory`` of
+/// ``GroupFigures``.
 struct GroupHistoryRequest: Sendable, Equatable, BinaryCodable {
     let topics: TopicIDs
     let group: String
@@ -40,7 +41,8 @@ struct TrafficFigures: Sendable, Equatable, BinaryCodable {
     var recordsIn: Int64 = 0
     var bytesIn: Int64 = 0
     var bytesOut: Int64 = 0
-    /// The partitions that the node led throughout, and so took every produce of.
+    /// The number of partitions that the node led for the whole interval, and so saw every produce
+    /// to.
     var ledPartitions: Int64 = 0
 
     static let layout = Layout(
@@ -61,9 +63,9 @@ struct TrafficFigures: Sendable, Equatable, BinaryCodable {
 
 /// A node's part of a group's figures in one interval.
 struct GroupFigures: Sendable, Equatable, BinaryCodable {
-    /// Whether the node coordinated the group, and that had offsets in the topics.
+    /// Whether the node coordinated the group, and the group had offsets in the topics.
     var isCoordinator: Bool
-    /// Committed by consumers, or delivered to a share group.
+    /// The records committed by consumers, or delivered to a share group.
     var records: Int64?
     var lag: Int64?
     /// As in ``TrafficFigures``.

@@ -28,7 +28,8 @@ struct TrafficRates: Sendable, Equatable {
 }
 
 extension [SampleInterval] {
-    /// Whether these nodes' counts are all: the cluster had no other, or none other led a partition.
+    /// Whether these nodes' counts are complete: the cluster had no other node, or no other node
+    /// led a partition.
     fileprivate func cover(_ partitions: Int, led: Int64) -> Bool {
         map(\.nodes).max().map { count >= $0 || led >= partitions } ?? false
     }
@@ -39,7 +40,7 @@ struct MergedHistory<Figures: BinaryCodable & Sendable>: Sendable {
     typealias Step = (time: Int64, parts: [NodeHistory<Figures>.Sample])
 
     private let isLimited: Bool
-    /// Oldest first, also for the intervals that no node has.
+    /// Oldest first, including the intervals for which no node has a sample.
     private let steps: [Step]
 
     init(_ nodes: [NodeHistory<Figures>]) {
@@ -61,7 +62,7 @@ struct MergedHistory<Figures: BinaryCodable & Sendable>: Sendable {
 }
 
 extension MergedHistory<TrafficFigures> {
-    /// From the topic's first leader or traffic on.
+    /// The samples from the topic's first leader or traffic on.
     func json(partitions: Int) -> JSONValue {
         let steps = steps.drop { $0.parts.allSatisfy { $0.figures == TrafficFigures() } }
         return json(
@@ -79,7 +80,7 @@ extension MergedHistory<TrafficFigures> {
 }
 
 extension MergedHistory<GroupFigures> {
-    /// From the group's first offsets on.
+    /// The samples from the group's first offsets on.
     ///
     /// A share group's records are counted by the leaders of its `sharedPartitions`, and another
     /// group's by its coordinator.

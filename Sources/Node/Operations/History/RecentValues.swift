@@ -3,9 +3,9 @@ struct SampleInterval: Sendable, Equatable {
     static let step = NodeActivity.intervalMilliseconds
     static let span = step * Int64(NodeActivity.maxSamples)
 
-    /// Its end in milliseconds since 1970: a multiple of ``step``, so that nodes agree.
+    /// The interval's end in milliseconds since 1970: a multiple of ``step``, so that nodes agree.
     var time: Int64
-    /// Its true length; 0 if the node started within it, and so may have lost counts.
+    /// The interval's actual length; 0 if the node started within it, and so may have lost counts.
     var milliseconds: Int64
     /// How many nodes the cluster had.
     var nodes: Int32
@@ -28,7 +28,7 @@ struct RecentValues<Key: Hashable & Sendable, Value: Equatable & Sendable>: Send
     }
 
     private(set) var latest: [Key: Value] = [:]
-    /// Before the first step.
+    /// The values before the first step.
     private var oldest: [Key: Value] = [:]
     private var steps: [Step] = []
     private(set) var bytes = 0
@@ -42,7 +42,7 @@ struct RecentValues<Key: Hashable & Sendable, Value: Equatable & Sendable>: Send
         self.heapBytes = heapBytes
     }
 
-    /// Whether the limit has taken intervals that would still be here.
+    /// Whether the memory limit has dropped intervals that would otherwise still be kept.
     var isShortened: Bool {
         steps.last.map { droppedUpTo > $0.interval.time - SampleInterval.span } ?? false
     }
@@ -64,7 +64,7 @@ struct RecentValues<Key: Hashable & Sendable, Value: Equatable & Sendable>: Send
             latest[change.key] = change.value
             changes.append(change)
         }
-        changes = changes.map { $0 }  // Without spare capacity.
+        changes = changes.map { $0 }  // Copies the array to drop its spare capacity.
         let size = changes.reduce(0) {
             $0 + MemoryLayout<Change>.stride + heapBytes($1.key, $1.value)
         }

@@ -5,9 +5,9 @@ import Partitions
 import Platform
 import Synchronization
 
-/// What clients have produced to and fetched from this node's replicas, by topic id.
+/// The traffic that clients have produced to and fetched from this node's replicas, by topic id.
 ///
-/// A node counts only what it has served itself, so a leader that moves adds and removes nothing.
+/// A node counts only what it has served itself, so a change of leader does not change the totals.
 final class TrafficHistory: Sendable {
     private struct Replica: Equatable {
         let topic: KafkaUUID
@@ -50,14 +50,15 @@ final class TrafficHistory: Sendable {
     }
 
     private struct State {
-        /// The last two, oldest first.
+        /// The last two readings, oldest first.
         var readings: [Reading] = []
-        /// In the last two intervals, so that a node whose clock is behind misses none.
+        /// The topics that changed in the last two intervals, so that a node whose clock is behind
+        /// misses none.
         var changed: [Set<KafkaUUID>] = []
         var values: RecentValues<KafkaUUID, TrafficFigures>
     }
 
-    /// A shorter time says little about a client that sends a batch now and then.
+    /// A shorter window says little about a client that sends a batch only occasionally.
     private static let shortestWindow = Int64.seconds(4)
 
     private let shards: [PartitionShard]
@@ -104,7 +105,7 @@ final class TrafficHistory: Sendable {
         state.withLock { $0.changed }.reduce(into: []) { $0.formUnion($1) }
     }
 
-    /// From the start of the last finished interval until now.
+    /// The traffic from the start of the last finished interval until now.
     func current(nodes: Int32) async -> CurrentTraffic {
         let earlier = state.withLock { $0.readings.first }
         let now = await read()

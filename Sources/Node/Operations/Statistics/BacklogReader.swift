@@ -7,8 +7,8 @@ import Synchronization
 
 /// Finds the ``Backlog`` behind offsets of the partitions that this node leads.
 ///
-/// The times of records in segments are read on a worker for at most ``diskTimeout``, and kept: a
-/// group that has stopped asks for the same offset at every scrape.
+/// The timestamps of records in segments are read on a worker for at most ``diskTimeout``, and
+/// cached: a group that has stopped asks for the same offset at every scrape.
 final class BacklogReader: Sendable {
     static let diskTimeout = Int64.milliseconds(250)
     private static let maxCached = 65_536
@@ -16,7 +16,7 @@ final class BacklogReader: Sendable {
     private let shards: [PartitionShard]
     private let disk: TimedWorkers
     private let clock: any Clock
-    /// By the offset at which the search began, which is not below the log's start.
+    /// Keyed by the offset at which the search began, which is not below the log's start.
     private let cache = Mutex<[OffsetReference: NextRecordLookup.Outcome]>([:])
 
     init(shards: [PartitionShard], disk: TimedWorkers, clock: any Clock) {
@@ -66,7 +66,7 @@ final class BacklogReader: Sendable {
         _ = await disk.run(timeout: Self.diskTimeout) { [self] in
             cache.withLock { if $0.count + missing.count > Self.maxCached { $0 = [:] } }
             for reading in missing where clock.monotonicNanoseconds < deadline {
-                // The reads of consumers and the scrubber report damage.
+                // Errors are ignored here, because consumers' reads and the scrubber report damage.
                 guard let outcome = try? reading.lookup.perform() else { continue }
                 cache.withLock { $0[reading.start] = outcome }
             }

@@ -16,9 +16,9 @@ import WriteCaching
 
 /// Computes the sizes and traffic of partitions and the lag of groups, for metrics and the console.
 ///
-/// Other nodes are asked at once and in batches. What a node has not said within ``timeout`` is
-/// left out, never taken for zero; so is all of other nodes below feature level 2. Nothing here
-/// checks ACLs.
+/// Other nodes are asked concurrently and in batches. Figures that a node has not returned within
+/// ``timeout`` are left out, never taken for zero; so are all figures of other nodes below feature
+/// level 2. Nothing here checks ACLs.
 package final class ClusterStatistics: NodeCallHandler {
     /// Each case of the request has its own type of response.
     private static let call = NodeCall(
@@ -27,7 +27,7 @@ package final class ClusterStatistics: NodeCallHandler {
         response: .rest
     )
     static let timeout = Int64.milliseconds(500)
-    /// For one group: without its coordinator there is no partial result.
+    /// The longer timeout for a single group, which has no partial result without its coordinator.
     private static let coordinatorTimeout = Int64.seconds(2)
 
     private let nodeID: Int32
@@ -41,7 +41,7 @@ package final class ClusterStatistics: NodeCallHandler {
     private let disk: TimedWorkers
     private let space = Mutex<DiskSpace?>(nil)
     private let clock: any Clock
-    /// Takes what grows with the number of partitions or groups off the loops.
+    /// Runs work that grows with the number of partitions or groups outside the event loops.
     private let worker: Worker
 
     package init(
@@ -253,7 +253,7 @@ package final class ClusterStatistics: NodeCallHandler {
 
     // MARK: Calls
 
-    /// Asks each node about its items, and returns those that it knows.
+    /// Asks each node about its items, and returns the items that the nodes know.
     private func ask<Item: Sendable, Value: StatisticsItem>(
         _ wanted: [Int32: [Item]],
         _ request: @escaping @Sendable ([Item]) -> StatisticsRequest,
@@ -321,7 +321,8 @@ extension PartitionLog {
 }
 
 extension Sequence<ReplicaStatistics> {
-    /// The offsets in these logs, and whether that is the number of records or only its upper bound.
+    /// The number of offsets in these logs, and whether that is the number of records or only an
+    /// upper bound.
     var records: (count: Int64, isExact: Bool) {
         (
             reduce(0) { $0 &+ $1.endOffset &- $1.startOffset },
@@ -367,7 +368,8 @@ extension GroupCoordinatorShard {
         }
     }
 
-    /// Without the commits in deleted topics, and the negative ones that stand for none.
+    /// A group's commits, without those in deleted topics and the negative ones that mean no
+    /// commit.
     private func offsets(
         of group: String,
         topic: String?,

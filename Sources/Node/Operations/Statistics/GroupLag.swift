@@ -8,10 +8,10 @@ struct OffsetReference: Sendable, Hashable {
     let offset: Int64
 }
 
-/// What a partition's leader knows of the records from some offset on.
+/// The records of a partition from some offset on, as its leader sees them.
 struct Backlog: Sendable, Equatable {
     var endOffset: Int64
-    /// The age of the first of them, 0 if there are none; `nil` if it could not be read in time.
+    /// The age of the first record, 0 if there is none; `nil` if it could not be read in time.
     var milliseconds: Int64?
     /// The offset that was asked for, or the log's start if that is later; 0 from other nodes below
     /// feature level 3.
@@ -20,32 +20,33 @@ struct Backlog: Sendable, Equatable {
     var isExhausted = false
 }
 
-/// A group as its coordinator has it.
+/// A group's summary and offsets, as its coordinator has them.
 struct GroupOffsets: Sendable, Equatable {
     var summary: GroupSummary
-    /// Its commits in the partitions that exist, sorted by topic and partition.
+    /// The group's commits in the partitions that exist, sorted by topic and partition.
     ///
-    /// A share group has offset 0 in each of its partitions: their leaders know how far it is.
+    /// A share group has offset 0 in each of its partitions, because only their leaders know its
+    /// progress.
     var offsets: [OffsetReference]
 }
 
 /// How far a group is behind in one partition.
 struct PartitionLag: Sendable, Equatable {
     let id: TopicPartition
-    /// Of a share group, its start offset; -1 if that is unknown.
+    /// For a share group, its start offset; -1 if that is unknown.
     let committedOffset: Int64
-    /// `nil` if the partition has no leader, or that did not respond in time.
+    /// `nil` if the partition has no leader, or the leader did not respond in time.
     let backlog: Backlog?
     /// In place of ``backlog``, for a share group.
     var share: ShareBacklog?
 
     var endOffset: Int64? { backlog?.endOffset }
-    /// The offsets in the log from the commit on, whatever they hold.
+    /// The number of offsets in the log from the commit on, whatever they hold.
     var offsets: Int64? {
         share?.summary.lag
             ?? backlog.map { max(0, $0.endOffset - max(committedOffset, $0.firstOffset)) }
     }
-    /// The same, but 0 if none of them holds a record that a consumer would get.
+    /// Like ``offsets``, but 0 if none of them holds a record that a consumer would get.
     var records: Int64? { backlog?.isExhausted == true ? 0 : offsets }
     /// The age of the oldest record that the group has not committed.
     var seconds: Double? {

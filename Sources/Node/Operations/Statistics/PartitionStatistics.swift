@@ -14,7 +14,7 @@ struct PartitionStatistics: Sendable, Equatable {
 /// The size of a volume.
 struct DiskSpace: Sendable, Equatable {
     let totalBytes: Int
-    /// What the node may still write; without the blocks that are reserved for root.
+    /// The space that the node may still write to, without the blocks that are reserved for root.
     let freeBytes: Int
 
     var usedBytes: Int { totalBytes - freeBytes }

@@ -6,7 +6,7 @@ import NodeCore
 import Platform
 import ShareDelivery
 
-/// What a partition's leader knows of a share group's records.
+/// A share group's backlog in a partition, as the partition's leader sees it.
 struct ShareBacklog: Sendable, Equatable {
     let summary: SharePartitionSummary
     /// The age of the oldest unsettled record, 0 if there is none; `nil` if it could not be read.
@@ -16,13 +16,13 @@ struct ShareBacklog: Sendable, Equatable {
 /// Asks the leaders of share groups' partitions for their backlogs.
 struct ShareBacklogs: Sendable {
     private static let concurrentGroups = 32
-    /// No group is asked for later than this, so a leader that hangs delays a list only once.
+    /// No request starts after this timeout, so a leader that hangs delays a list only once.
     private static let timeout = Int64.seconds(2)
 
     let client: ShareStateClient
     let loop: EventLoop
 
-    /// By the group's id; the offsets of `groups` only name their partitions.
+    /// The lags by group id; the offsets of `groups` only name their partitions.
     func lags(of groups: [GroupOffsets], in image: MetadataImage) async -> [String: [PartitionLag]]
     {
         let deadline = loop.clock.monotonicNanoseconds + Self.timeout

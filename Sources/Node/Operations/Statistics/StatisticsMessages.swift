@@ -3,17 +3,17 @@ import Coordinators
 import KafkaMessages
 import Partitions
 
-/// What one node asks another for its ``ClusterStatistics``; since feature level 2.
+/// A request for another node's ``ClusterStatistics``; since feature level 2.
 enum StatisticsRequest: Sendable, Equatable, BinaryCodable {
-    /// Answered by a ``ReplicaStatistics`` per Raft group, where the node has a replica.
+    /// The response has a ``ReplicaStatistics`` per Raft group of which the node has a replica.
     case replicas([UInt64])
-    /// Likewise by a ``FullReplica``; since feature level 4.
+    /// Like `replicas`, but with a ``FullReplica`` each; since feature level 4.
     case fullReplicas([UInt64])
-    /// Answered by a ``Backlog`` per offset, where the node leads.
+    /// The response has a ``Backlog`` per offset whose partition the node leads.
     case backlogs([OffsetReference])
-    /// Likewise by a ``FullBacklog``; since feature level 3.
+    /// Like `backlogs`, but with a ``FullBacklog`` each; since feature level 3.
     case fullBacklogs([OffsetReference])
-    /// Answered by a ``GroupPage``; `after` is the last group id of the previous page.
+    /// The response is a ``GroupPage``; `after` is the last group id of the previous page.
     case groups(GroupSelection, after: String?)
 
     /// Keeps a call far below the limit of payloads.

@@ -56,7 +56,8 @@ package struct UndoAPI: UndoBackend {
         let visible = all.reversed().filter {
             rights.may(.describe, on: $0.subject.resource) && page.matches($0.subject.resource.name)
         }
-        // The command waits for acts to leave the list, so it is whole unless a page is asked for.
+        // The command waits for acts to leave the list, so the list is complete unless a page is
+        // requested.
         let isPaged = parameters.has("skip") || parameters.has("limit")
         let shown = isPaged ? page.select(visible) { _ in 0 } : visible
         let awaited = isBrief ? [] : await service.awaited(by: shown)
@@ -81,7 +82,7 @@ extension ConsoleParameters {
 }
 
 extension ActSummary {
-    /// What undoes it, as a shell takes it.
+    /// The shell command that undoes the act.
     var command: String {
         func word(_ text: String) -> String {
             let isPlain = text.allSatisfy {

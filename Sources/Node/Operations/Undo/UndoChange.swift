@@ -7,18 +7,19 @@ import Platform
 import Security
 import Undo
 
-/// An undo or a purge whose ACLs and input are checked; making it changes nothing.
+/// An undo or a purge whose ACLs and input are checked; the initializers change nothing.
 struct UndoChange: Sendable {
     private enum Kind: Sendable {
         case undo(acceptsMissing: Bool)
         case purge
     }
 
-    /// After that the response says what is awaited, and the cluster goes on by itself.
+    /// After this time the response lists what is still pending, and the cluster continues by
+    /// itself.
     private static let wait = Int64.seconds(3)
 
     private let kind: Kind
-    /// Never empty, and all of one topic or group; an undo has one.
+    /// Never empty, and all for one topic or group; an undo has exactly one plan.
     private let plans: [UndoPlan]
 
     init(
@@ -32,7 +33,7 @@ struct UndoChange: Sendable {
         let id = try parameters.has("act") ? parameters.text("act") : nil
         let name = try parameters.has("as") ? parameters.text("as", maxBytes: 256) : nil
         kind = .undo(acceptsMissing: try parameters.flag("accept_missing", default: false))
-        // Before the plan, whose errors say which acts and topics exist.
+        // Checked before planning, whose errors reveal which acts and topics exist.
         try rights.require(.describe, on: subject.resource)
         if let name { try rights.require(.create, on: .topic(name)) }
         do {
@@ -50,7 +51,7 @@ struct UndoChange: Sendable {
     ) async throws(ConsoleError) {
         var plans: [UndoPlan] = []
         var covered: Set<String> = []
-        // Newest first: a purge takes earlier acts along.
+        // Newest first, because a purge includes earlier acts.
         for id in try await Self.acts(named: parameters, service, rights).reversed()
         where !covered.contains(id) {
             let plan: UndoPlan
@@ -96,7 +97,8 @@ struct UndoChange: Sendable {
 
     private var acts: [String] { plans.flatMap(\.acts) }
 
-    /// For the audit log and the plan's id, so without the figures that grow while it is shown.
+    /// The plan for the audit log and the plan's id, without the figures that grow while it is
+    /// shown.
     var plan: ChangePlan {
         let resource = plans[0].act.subject.resource
         var summary = "act\(acts.count == 1 ? "" : "s") " + acts.joined(separator: ", ")
@@ -169,7 +171,7 @@ struct UndoChange: Sendable {
 
 extension ConsoleError {
     fileprivate init(_ failure: MetadataError) {
-        // A topic that was deleted after the act does not return by a retry.
+        // A retry does not bring back a topic that was deleted after the act.
         let code = failure.code == .unknownTopicOrPartition ? .policyViolation : failure.code
         self =
             ConsoleError(code: code.rawValue, message: failure.message)

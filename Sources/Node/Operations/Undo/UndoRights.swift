@@ -4,7 +4,7 @@ import NodeCore
 import Security
 import Undo
 
-/// What the ACLs let one caller undo and purge.
+/// Decides from the ACLs what one caller may undo and purge.
 struct UndoRights: Sendable {
     let caller: UndoCaller
     let audit: AuditLog

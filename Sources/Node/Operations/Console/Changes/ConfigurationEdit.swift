@@ -3,7 +3,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 
-/// A key of a topic's or group's configuration; without a value, it is inherited.
+/// An edit of one key in a topic's or group's configuration; without a value, the key is inherited.
 struct ConfigurationEdit {
     let name: String
     let value: String?

@@ -8,17 +8,18 @@ import Platform
 import Security
 import Undo
 
-/// What a change would do, in sentences for its user.
+/// What a change would do, in sentences for the user.
 struct ChangePlan: Sendable {
-    /// As the audit log names it.
+    /// The changed resource, as the audit log names it.
     let resource: String
-    /// Also the audit log's detail, so it holds no password and no record.
+    /// The summary is also the audit log's detail, so it holds no password and no record.
     let summary: String
     var details: [String] = []
     var warnings: [String] = []
-    /// Set if the change must be confirmed: what must be the same then as when it was shown.
+    /// The state that must not change between preview and confirmation; `nil` if the change needs
+    /// no confirmation.
     var basis: String?
-    /// Where the change ends, if that depends on when it was planned; the id carries it.
+    /// The extent of the change, if that depends on when it was planned; it is part of the id.
     var scope: String?
 
     var id: String? {
@@ -41,7 +42,7 @@ struct ChangePlan: Sendable {
         ]
     }
 
-    /// The one way to a change: after its plan, and into the audit log.
+    /// Applies a change if its plan is confirmed, and audits it; every change goes through here.
     func carryOut<Outcome>(
         confirmedBy parameters: ConsoleParameters,
         for client: ClientIdentity,
@@ -72,7 +73,7 @@ struct ChangePlan: Sendable {
 
 /// One action of the console.
 ///
-/// Making it checks the ACLs and the input, and changes nothing.
+/// The initializer checks the ACLs and the input, and changes nothing.
 protocol ConsoleChange: Sendable {
     /// Checks the node's ``ConsoleWriters``, before anything else.
     static func requireAccess(of client: ConsoleClient) throws(ConsoleError)
@@ -81,7 +82,7 @@ protocol ConsoleChange: Sendable {
 
     var plan: ChangePlan { get }
 
-    /// What the change may delete something of, so that it can be undone.
+    /// The topic or group from which the change may delete data, so that it can be undone.
     var undoSubject: ActSummary.Subject? { get }
 
     /// Returns what happened, as a sentence.
@@ -129,7 +130,7 @@ extension ConsoleChange {
 }
 
 extension ConsoleClient {
-    /// For the plan of a change that makes an act.
+    /// The sentence about undo in the plan of a destructive change.
     var undoSentence: String {
         image.undoRetention == 0
             ? "This cannot be undone."
@@ -138,6 +139,6 @@ extension ConsoleClient {
 }
 
 extension String {
-    /// As Kafka's messages and the ACLs hold a name.
+    /// The string in the form in which Kafka's messages and the ACLs hold a name.
     var asWireString: String { String(wireBytes: utf8) }
 }

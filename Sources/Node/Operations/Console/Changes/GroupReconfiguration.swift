@@ -8,7 +8,7 @@ import NodeCore
 import Platform
 import Security
 
-/// Sets keys of a group's configuration, which may precede the group.
+/// Sets keys of a group's configuration, even before the group exists.
 struct GroupReconfiguration: ConsoleChange {
     private let update: ConfigurationUpdate
     let plan: ChangePlan

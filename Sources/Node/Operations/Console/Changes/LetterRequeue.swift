@@ -8,14 +8,14 @@ import NodeCore
 import Platform
 import Security
 
-/// Sends one dead letter of a share group back, or the oldest that are not sent yet.
+/// Requeues one dead letter of a share group, or the oldest letters that are not requeued yet.
 ///
-/// The plan's id names where the letters end, so those that arrive before the confirmation neither
-/// outdate the plan nor are sent unseen.
+/// The plan's id holds the letters' end offsets, so letters that arrive before the confirmation
+/// neither outdate the plan nor are sent unseen.
 struct LetterRequeue: ConsoleChange {
     private enum Work {
         case one(DeadLetter, RequeueProgress)
-        /// `whole` has every partition up to its end.
+        /// `whole` covers every partition up to its end.
         case oldest(Requeue.Survey, whole: [RequeueProgress])
     }
 
@@ -83,7 +83,8 @@ struct LetterRequeue: ConsoleChange {
             for place in chosen.indices {
                 chosen[place].end(at: ends[chosen[place].partition.partition] ?? 0)
             }
-            // It must get as far as the plan did.
+            // The confirmed survey gets twice the budget, because it must get as far as the plan
+            // did.
             factor = 2
         }
         chosen.removeAll(where: \.rest.isEmpty)
@@ -155,7 +156,7 @@ struct LetterRequeue: ConsoleChange {
         )
     }
 
-    /// An upper bound: the topic may hold other groups' letters.
+    /// An upper bound on the letters that remain: the topic may hold other groups' letters.
     private static func left(of whole: [RequeueProgress], after positions: [Int32: Int64]) -> Int {
         whole.reduce(0) {
             $0 + $1.rest.clamped(to: (positions[$1.partition.partition] ?? 0)..<Int64.max).count
@@ -195,7 +196,7 @@ struct LetterRequeue: ConsoleChange {
         let done = counted(sent, "letter") + skipped
         if let failure {
             guard sent + outcome.passedOverCount > 0 else { throw failure }
-            // Only from this status on is a failed change audited as one with an effect.
+            // Only a status of 500 or more audits a failed change as one that had an effect.
             throw ConsoleError(max(500, failure.status), "requeued \(done); \(failure.message)")
         }
         guard let left = left(isDryRun: false), left > 0 else { return "Requeued \(done)." }
@@ -215,7 +216,7 @@ struct LetterRequeue: ConsoleChange {
 }
 
 extension Requeue.Survey {
-    /// By partition, where it has stopped.
+    /// The offset at which the survey stopped, per partition.
     fileprivate var ends: [Int32: Int64] {
         progress.reduce(into: [:]) { $0[$1.partition.partition] = $1.rest.upperBound }
     }

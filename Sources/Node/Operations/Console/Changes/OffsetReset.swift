@@ -10,7 +10,7 @@ import Platform
 import Security
 import Undo
 
-/// Sets the offsets in one topic of a group without members.
+/// Sets the offsets of a group without members in one topic.
 struct OffsetReset: ConsoleChange {
     private enum Kind: String, CaseIterable { case start, end, offset, time }
 
@@ -20,7 +20,8 @@ struct OffsetReset: ConsoleChange {
 
     var undoSubject: ActSummary.Subject? { .group(group.summary.id) }
 
-    /// Consumer groups could be reset before the console had writers, so only `none` forbids it.
+    /// Only the writers setting `none` forbids a reset of a consumer group, for compatibility with
+    /// releases without that setting.
     static func requireAccess(of client: ConsoleClient) throws(ConsoleError) {
         if !client.mayResetConsumerGroups { try client.requireWriteAccess() }
     }

@@ -12,8 +12,8 @@ import Security
 
 /// Produces one record with `acks=all`.
 ///
-/// It is sent once, so a failure never duplicates it. With a source, whatever is not given is
-/// that record's, byte for byte.
+/// The record is sent once, so a failure never duplicates it. With a source record, every part that
+/// is not given is copied from it byte for byte.
 struct RecordProduction: ConsoleChange {
     private enum Format: String, CaseIterable { case text, hex, base64, schema, null }
     private typealias Header = (key: String, value: ByteSlice?)
@@ -93,7 +93,8 @@ struct RecordProduction: ConsoleChange {
             }
             headers.append((name, value))
         }
-        // What is encoded here begins with its schema's id, which such a header would override.
+        // A part that is encoded here begins with its schema's id, which a schema header would
+        // override.
         let schemaHeaders = [
             ("key", FramedPayload.keyHeader), ("value", FramedPayload.valueHeader),
         ]
@@ -104,7 +105,7 @@ struct RecordProduction: ConsoleChange {
         return headers
     }
 
-    /// `part` is `key` or `value`; one that is not given is `stored`.
+    /// The bytes of `part`, which is `key` or `value`; `stored` if the part is not given.
     private static func bytes(
         of part: String,
         or stored: ByteSlice?,

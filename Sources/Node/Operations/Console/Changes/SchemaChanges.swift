@@ -29,7 +29,8 @@ struct SubjectRegistration: ConsoleChange {
             resource: "subject:\(subject)",
             summary: "Register a schema of type \(type.rawValue) under \(subject)."
         )
-        // Registering makes the same test, and accepts a schema that the subject has already.
+        // Only a dry run checks compatibility here. Registering makes the same check, and accepts a
+        // schema that the subject already has.
         guard try parameters.flag("dry_run") else { return }
         let verdict = try await registry.find(
             ["compatibility", "subjects", subject, "versions"],
@@ -55,7 +56,7 @@ struct SubjectRegistration: ConsoleChange {
     }
 }
 
-/// Sets a subject's compatibility level, or without one has it inherit the registry's.
+/// Sets a subject's compatibility level; without a level, the subject inherits the registry's.
 struct CompatibilityChange: ConsoleChange {
     private let subject: String
     private let level: String?
@@ -86,7 +87,7 @@ struct CompatibilityChange: ConsoleChange {
     }
 }
 
-/// Deletes a version or a whole subject: softly, or for good what is deleted softly.
+/// Soft-deletes a version or a whole subject, or permanently deletes a soft-deleted one.
 struct SubjectDeletion: ConsoleChange {
     private let path: [String]
     private let isPermanent: Bool

@@ -28,7 +28,7 @@ private struct StoredUser {
         isCaller = client.caller.identity.principal == Principal(user: name)
     }
 
-    /// A request can change only one mechanism of a user.
+    /// Sends the requests in turn, because one request can change only one mechanism of a user.
     static func send(_ requests: [Request], as client: ConsoleClient) async throws(ConsoleError) {
         for (done, request) in requests.enumerated() {
             do throws(ConsoleError) {
@@ -119,7 +119,7 @@ struct UserDeletion: ConsoleChange {
     }
 }
 
-/// One ACL, in the words of the console's list.
+/// One ACL, named as in the console's list.
 private struct NamedAcl {
     /// The principal stays as it was typed, since the broker reports a malformed one.
     var entry = CreateAclsRequest.AclCreation()

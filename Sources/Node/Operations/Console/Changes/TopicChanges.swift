@@ -12,7 +12,7 @@ import Security
 import Undo
 
 extension ConfigurationEdit {
-    /// Whether the key decides which records are kept, and its change cannot be undone.
+    /// Whether the key decides which records are kept, and a change of it cannot be undone.
     fileprivate var deletesForGood: Bool {
         !RetentionChange.keys.contains(name)
             && ["retention.", "compaction.", "remote."].contains {
