@@ -95,7 +95,7 @@ enum FrameSeeds {
         return messages.map { ($0, .messages([$1])) } + [
             ("all-messages", .messages(messages.map(\.1))),
             (
-                "heartbeat",
+                "node-heartbeat",
                 .heartbeat(NodeHeartbeat(sequence: 5, acknowledged: 4, incarnation: 1 << 60))
             ),
             ("snapshot-chunk", .snapshotChunk(chunk)),
