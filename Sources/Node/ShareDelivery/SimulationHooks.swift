@@ -28,7 +28,7 @@ extension CoverageMark {
 
 #if CHRONIK_PLANT
 extension PlantedMistake {
-    /// An acknowledgement is answered before it is committed.
+    /// An acknowledgement gets its response before it is committed.
     package static let acknowledgementNotAwaited = Self()
     /// A record is archived while its dead letter is on its way.
     package static let archivedBeforeLetter = Self()
@@ -38,7 +38,7 @@ extension PlantedMistake {
     package static let keyOrderNotRebuilt = Self()
     /// A new leader does not wait for the back-off of released records.
     package static let backoffForgotten = Self()
-    /// A checkpoint has how far a share group has come, and omits what it has left unsettled.
+    /// A checkpoint has a share group's frontier, and omits its unsettled records.
     package static let unsettledRecordsForgotten = Self()
     /// Aborted records are delivered under `read_committed`.
     package static let abortedRecordsDelivered = Self()

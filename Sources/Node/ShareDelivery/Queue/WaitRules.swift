@@ -8,7 +8,7 @@ struct ClockReading {
     var monotonic: Int64
 }
 
-/// When a share group's records are due; times are milliseconds since 1970.
+/// Computes when a share group's records are due; times are milliseconds since 1970.
 struct WaitRules {
     struct Wait {
         let due: Int64

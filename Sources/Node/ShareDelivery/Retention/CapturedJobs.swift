@@ -4,10 +4,11 @@ import NodeCore
 import Partitions
 import Platform
 
-/// Keeps the jobs that a recovery point's cut found unsettled, for as long as this object lives.
+/// Keeps the jobs that a recovery point's cut found unsettled, for the lifetime of this object.
 ///
 /// The point has the delivery state of the cut, and the records that the log has once it is
-/// uploaded. A job that was settled and removed in between would be restored without record or letter.
+/// uploaded. A job that was settled and removed in between would be restored without record or
+/// letter.
 package final class CapturedJobs: Sendable {
     let first: Int64
 

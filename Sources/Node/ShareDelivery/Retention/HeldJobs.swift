@@ -6,7 +6,8 @@ import Partitions
 import Platform
 import RaftRuntime
 
-/// What retention and compaction would now remove from one replica, if no group held them back.
+/// The records that retention and compaction would now remove from one replica, if no group held
+/// them back.
 ///
 /// Each offset is the end of a prefix of the log.
 struct RemovalDemand {
@@ -15,11 +16,11 @@ struct RemovalDemand {
     private let now: Int64
     /// The limits that delete for the whole partition; -1 is none.
     private var limits: [(bytes: Int64, milliseconds: Int64)]
-    /// By those limits.
+    /// The end of the prefix that `limits` would remove.
     private(set) var retention: Int64 = 0
-    /// Also by this node's own limits, which trim a follower.
+    /// Like ``retention``, but including this node's own limits, which trim a follower.
     private(set) var localRetention: Int64 = 0
-    /// The part of that which is too much, whatever its age.
+    /// The part of ``localRetention`` that exceeds a size limit, regardless of age.
     private(set) var bySize: Int64 = 0
 
     init(of partition: Partition, in environment: ShardEnvironment) {
@@ -45,9 +46,10 @@ struct RemovalDemand {
         }
     }
 
-    /// The end of what has been kept for `milliseconds` longer than it would have been.
+    /// Returns the end of the records that were held `milliseconds` beyond their normal removal.
     ///
-    /// Size and compaction have no age of their own, so for them the time counts from the record's.
+    /// Size limits and compaction have no age of their own, so for them the time counts from the
+    /// record's timestamp.
     func overdue(by milliseconds: Int64, compaction: Int64) -> Int64 {
         let old = start(-1, milliseconds)
         let compacted = min(compaction, old)
@@ -64,14 +66,14 @@ struct RemovalDemand {
         return end
     }
 
-    /// Nothing grows old while the clock is in doubt.
+    /// Nothing expires by age while the clock is in doubt.
     private func start(_ bytes: Int64, _ milliseconds: Int64) -> Int64 {
         let age = milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
         return log.unheldStart(retainingBytes: bytes, milliseconds: age, now: now).rawValue
     }
 }
 
-/// A share group with unsettled records that would be removed but for it.
+/// A share group whose unsettled records would be removed if it did not hold them.
 struct HeldGroup {
     let name: String
     let stateEpoch: Int64
@@ -86,22 +88,23 @@ struct HeldGroup {
     var isOverdue: Bool { bound > first }
 }
 
-/// What the share groups of one replica hold back at one moment, by this node's metadata.
+/// The records that the share groups of one replica hold back at one moment, by this node's
+/// metadata.
 struct HeldJobs {
     /// About what the headers of a dead letter take.
     private static let letterOverheadBytes = 300.0
 
     let hold: PartitionHold
     let configuration: EffectiveTopicConfiguration
-    /// By name.
+    /// Sorted by name.
     private(set) var groups: [HeldGroup] = []
-    /// What would be removed ends here.
+    /// The end of the records that would be removed.
     let end: Int64
-    /// The part of that which the partition's retention removes on every replica.
+    /// The end of those that the partition's retention removes on every replica.
     private let sharedEnd: Int64
-    /// A follower is short of space for what lies below it.
+    /// A follower is short of space for the records below this offset.
     private(set) var requestedBefore: Int64 = 0
-    /// Space is short, here or on a follower, and what lies below this offset has to go.
+    /// Space is short, here or on a follower, and the records below this offset must be removed.
     private(set) var shortBefore: Int64 = 0
 
     init(_ hold: PartitionHold, _ context: ShareContext) {
@@ -109,7 +112,7 @@ struct HeldJobs {
         (self.hold, configuration) = (hold, partition.configuration)
         let demand = RemovalDemand(of: partition, in: context.environment)
         let leads = partition.leaderEpoch != nil
-        // A follower does not know what is due; its closed segments are what could be.
+        // A follower does not know what is due for compaction; any closed segment could be.
         let compactable = leads ? hold.compactionEnd : log.segments.last?.baseOffset.rawValue ?? 0
         let isDirty =
             partition.isCompacted && compactable > CompactionState(log.sections).upTo.rawValue
@@ -157,7 +160,7 @@ struct HeldJobs {
 
     var needsDisk: Bool { !offsets.isEmpty && partition.log.needsDisk(before: offsets.upperBound) }
 
-    /// The end of the oldest held segments that have so many bytes; at least one.
+    /// Returns the end of the oldest held segments that add up to `bytes`; at least one segment.
     func end(freeing bytes: Int) -> Int64 {
         var (left, first) = (bytes, offsets.lowerBound)
         for segment in partition.log.segments where segment.nextOffset > first {
@@ -167,12 +170,14 @@ struct HeldJobs {
         return end
     }
 
-    /// Brings the bounds of the queues forward, if their letters fit into `freeBytes`, which they then use up.
+    /// Advances the queues' bounds if their letters fit into `freeBytes`, and deducts the letters
+    /// from it.
     ///
-    /// Neither compaction nor a node's own retention ends a job here: its letter would free nothing.
+    /// Neither compaction nor a node's own retention ends a job here: its letter would free
+    /// nothing.
     mutating func yield(before offset: Int64, freeBytes: inout Int) {
         let offset = min(offset, sharedEnd)
-        // The segments go only if all groups let them.
+        // The segments are removed only if all groups release them.
         let bytes = groups.reduce(0) { $0 + letterBytes(of: $1, before: offset) }
         guard offset > offsets.lowerBound.rawValue, bytes <= Double(freeBytes) else { return }
         freeBytes -= Int(bytes)
@@ -182,7 +187,7 @@ struct HeldJobs {
         }
     }
 
-    /// An estimate, which takes every job for one of average size.
+    /// An estimate that assumes jobs of average size.
     private func letterBytes(of group: HeldGroup, before end: Int64) -> Double {
         guard case .untilLetter = group.policy, group.first < end,
             let progress = partition.log.shares.groups[group.name]

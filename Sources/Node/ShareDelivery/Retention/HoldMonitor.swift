@@ -68,7 +68,7 @@ final class HoldMonitor: @unchecked Sendable {
     /// Watches the replica from now on, if a group holds anything back in it.
     func watch(_ hold: PartitionHold) {
         let groupID = hold.partition.groupID
-        // One that is watched needs a check also to end its warning.
+        // A replica that is already watched needs a check too, to end its warning.
         guard watched[groupID] != nil || !HeldJobs(hold, context).groups.isEmpty else { return }
         watched[groupID] = hold
         scheduleCheck(after: 0)
@@ -169,7 +169,7 @@ final class HoldMonitor: @unchecked Sendable {
                 held.hold.release(group, before: group.bound)
                 continue
             }
-            // The letters that a mirror's groups owe are its source's to write.
+            // The source writes the letters that a mirror's groups owe.
             guard image.featureLevel >= .level4, !partition.configuration.mirror.isUnpromoted,
                 partition.log.shares.groups[group.name]?.stateEpoch == group.stateEpoch
             else { continue }
@@ -199,9 +199,10 @@ final class HoldMonitor: @unchecked Sendable {
 
     // MARK: Short of space
 
-    /// Has the replicas that hold most yield their oldest segments.
+    /// Has the replicas that hold the most bytes give up their oldest segments.
     ///
-    /// A letter takes space before its job's is free, so only a part of the free space is at stake.
+    /// A letter takes space before its job's space is freed, so only a part of the free space is
+    /// used.
     private func freeSpace(in all: inout [HeldJobs], _ space: DiskSpace, freeBytes: inout Int) {
         let staysFull = staysFull
         // A full disk drops only enough for letters to be written again.

@@ -6,12 +6,13 @@ import NodeCore
 import Partitions
 import Platform
 
-/// The health warning and the metric for what share groups hold back in one loop's replicas.
+/// The health warning and the metric for the records that share groups hold back in one loop's
+/// replicas.
 final class HoldReport {
     private static let kind = "retention_held"
 
     private let context: ShareContext
-    /// That of the node, to which each loop adds its part.
+    /// The node's gauge, to which each loop adds its part.
     private let heldBytes: Gauge
     private var reportedBytes = 0
 

@@ -30,10 +30,10 @@ enum HoldPolicy: Equatable {
     }
 }
 
-/// What one replica has decided about the jobs that it keeps.
+/// One replica's decisions about the jobs that it keeps.
 ///
-/// It is only in memory, and everything in it keeps less. So a replica that knows nothing, after a
-/// restart or with outdated metadata, keeps every unsettled record of every group.
+/// They are only in memory, and each of them only reduces what is kept. So a replica without them,
+/// after a restart or with outdated metadata, keeps every unsettled record of every group.
 final class PartitionHold: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
 
@@ -50,9 +50,10 @@ final class PartitionHold: @unchecked Sendable {
     private var captures: [Capture] = []
     private let configurations: ShareConfigurations
     private var releases: [String: Release] = [:]
-    /// No group holds anything below it: the disk was full.
+    /// No group holds records below this offset, because the disk was full.
     var droppedBefore: Int64 = 0
-    /// What retention wanted when this follower last had all commits; later ones may start a group.
+    /// The start that retention wanted when this follower last had all commits; later commits may
+    /// start a group.
     var caughtUpBefore: Int64 = 0
     /// The groups whose overdue jobs this leader has begun to archive.
     var archivingGroups: Set<String> = []
@@ -60,7 +61,8 @@ final class PartitionHold: @unchecked Sendable {
     var compactionEnd: Int64 = 0
     /// A follower's request to end the hold below an offset; it lapses at a monotonic time.
     var shortage: (before: Int64, until: Int64)?
-    /// The oldest held job during a shortage of space, and since when it is that, by the monotonic clock.
+    /// The oldest held job during a shortage of space, and since when it has been the oldest
+    /// (monotonic).
     var oldest: (offset: Int64, since: Int64)?
 
     init(_ partition: Partition, _ configurations: ShareConfigurations) {
@@ -98,6 +100,6 @@ final class PartitionHold: @unchecked Sendable {
         )
     }
 
-    /// The topic's limits have changed, so what they had put beyond the bound may be within it.
+    /// The topic's limits have changed, so jobs that were beyond the bound may be within it again.
     func forgetReleases() { (releases, droppedBefore, compactionEnd) = ([:], 0, 0) }
 }

@@ -7,10 +7,11 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Keeps the unsettled jobs in one loop's replicas from retention and compaction.
+/// Protects the unsettled jobs in one loop's replicas from retention and compaction.
 ///
-/// Every replica applies its own retention and may lead later, so each holds by its own committed
-/// delivery state. This type says what is kept; the ``HoldMonitor`` ends holds.
+/// Every replica applies its own retention and may lead later, so each holds records according to
+/// its own committed delivery state. This type decides what is kept; the ``HoldMonitor`` ends
+/// holds.
 final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private let context: ShareContext
@@ -121,7 +122,8 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         if hasGroups { monitor.watch(hold) }
         guard mayLag else { return }
         let demand = RemovalDemand(of: partition, in: context.environment)
-        // Size grows only by entries that are applied, so a start that is missing is later than they.
+        // Size grows only by applied entries, so a group's start that is not applied yet comes
+        // after them.
         hold.caughtUpBefore = max(hold.caughtUpBefore, demand.bySize)
         let wanted = demand.localRetention
         guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset.rawValue) else {
@@ -129,7 +131,8 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         }
         Task(executorPreference: context.loop) { [monitor, environment = context.environment] in
             if (try? await partition.replica.readIndex()) == nil {
-                // It may need the space in order to catch up. The groups that it knows still hold.
+                // The follower may need the space in order to catch up. The groups that it knows
+                // keep their holds.
                 let space = await DiskSpace.measure(in: environment, on: environment.coldReader)
                 guard space.free < space.reserve || monitor.isDiskFull else { return }
             }

@@ -17,9 +17,9 @@ extension CoverageMark {
 extension PlantedMistake {
     /// Retention deletes the unsettled jobs of a group with queue settings.
     package static let retentionIgnoresJobs = Self()
-    /// Only a partition's leader keeps them.
+    /// Only a partition's leader keeps unsettled jobs.
     package static let followerIgnoresJobs = Self()
-    /// Compaction removes them.
+    /// Compaction removes unsettled jobs.
     package static let compactionIgnoresJobs = Self()
     /// At the bound, the segment goes while the letters of its jobs are still owed.
     package static let holdEndsBeforeLetter = Self()

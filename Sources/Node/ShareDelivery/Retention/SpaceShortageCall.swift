@@ -10,7 +10,7 @@ import Platform
 struct SpaceShortageCall: NodeCallHandler {
     struct Request: Sendable, Equatable, BinaryCodable {
         let groupID: UInt64
-        /// The jobs below this offset are to go.
+        /// The jobs below this offset are to be removed.
         let before: Int64
 
         static let layout = Layout(

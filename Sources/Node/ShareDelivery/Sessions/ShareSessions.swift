@@ -63,7 +63,7 @@ package final class ShareSessions: Sendable {
     package struct Key: Hashable, Sendable {
         let group: String
         let member: String
-        /// Member ids are no secret, so another principal that names one is another member.
+        /// Member ids are not secret, so the same id under another principal is another member.
         let principal: Principal
 
         package init(group: String, member: String, principal: Principal) {
@@ -78,9 +78,9 @@ package final class ShareSessions: Sendable {
         package let member: ShareMember
         package fileprivate(set) var partitions: [SharePartitionID] = []
         fileprivate let key: Key
-        /// Tells it from the member's earlier and later sessions.
+        /// Distinguishes the session from the member's earlier and later ones.
         fileprivate let number: UInt32
-        /// The one that opened it.
+        /// The connection that opened the session.
         fileprivate let connection: any RequestOrigin
         /// For ``RequestOrigin/forget(_:)``.
         fileprivate var watch: Int?

@@ -32,7 +32,7 @@ package struct ShareProgress: Sendable, Equatable {
     package private(set) var stateEpoch: Int64
     /// No update has reached this offset or a later one.
     private(set) var frontier: Int64
-    /// What is unsettled below the frontier.
+    /// The unsettled ranges below the frontier.
     package private(set) var ranges = UnsettledRanges()
     package private(set) var totals = Totals()
     /// The log was compacted up to here before the group started, so gaps below it are no loss.

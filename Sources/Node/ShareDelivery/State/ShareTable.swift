@@ -64,7 +64,8 @@ package struct ShareTable: Sendable, Equatable {
         let stateEpoch: Int64
     }
 
-    /// A start that a deletion has overtaken is fenced only until so many more groups are deleted.
+    /// A start that a deletion has overtaken is fenced only until this many more groups are
+    /// deleted.
     private static let keptDeletions = 64
     private static let bytesPerGroup = 256
 

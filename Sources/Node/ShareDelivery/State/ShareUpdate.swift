@@ -1,6 +1,6 @@
 import Bytes
 
-/// What became of some records of a share group.
+/// The outcome of some records of a share group.
 ///
 ///     first offset i64, end offset i64, outcome u8; for released: deliveries i16, due i64;
 ///     for archiving: deliveries i16, cause u8

@@ -6,7 +6,8 @@ import LogStorage
 /// Waiting jobs between settled ones can make millions of them, so they are kept in pages, and a
 /// change rewrites only the pages that it touches.
 package struct UnsettledRanges: Sendable, Equatable, Sequence {
-    /// More are packed, in memory and in the encoding; no leader below feature level 4 makes so many.
+    /// More ranges than this are packed, in memory and in the encoding; no leader below feature
+    /// level 4 makes so many.
     static let maxPlainCount = 32_768
 
     private var pages: [RangePage] = []

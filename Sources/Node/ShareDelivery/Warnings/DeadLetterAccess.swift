@@ -4,10 +4,11 @@ import KafkaWire
 import NodeCore
 import Security
 
-/// Whether those who chose a group's dead-letter topic may read the records that go there.
+/// Checks that the principals who chose a group's dead-letter topic may read the records that go
+/// there.
 ///
-/// A letter has at least its record's headers, so this does not depend on copies. It goes by the
-/// present ACLs, for the address from which each principal made its change.
+/// A letter has at least its record's headers, so this applies whether or not records are copied.
+/// It uses the current ACLs, for the address from which each principal made its change.
 struct DeadLetterAccess: Sendable {
     private static let remedy =
         "set errors.deadletterqueue.topic.name again as a principal with Read on that topic"
@@ -16,9 +17,10 @@ struct DeadLetterAccess: Sendable {
 
     init(_ authorizer: Authorizer) { self.authorizer = authorizer }
 
-    /// Those of the owed letters from `source` to `target` that may be written; throws if none may.
+    /// Returns the owed letters from `source` to `target` that may be written; throws if none may.
     ///
-    /// Expired jobs always need Read: unlike rejected ones, they take no worker who has it.
+    /// Expired jobs always need Read: unlike rejected ones, they involve no worker that has this
+    /// permission.
     func allowed(
         _ owed: [ShareUpdate],
         of group: String,

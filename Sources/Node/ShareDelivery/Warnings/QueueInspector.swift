@@ -8,7 +8,7 @@ package struct QueueInspector: Sendable {
     package let authorizer: Authorizer
     let staticConfigs: [String: String]
 
-    /// Without topics, those that a topic with the cluster's defaults would give.
+    /// Without topics, returns the warnings for a topic with the cluster's defaults.
     package func warnings(of group: String, topics: [String]) -> [QueueWarning] {
         let (image, access) = (authorizer.published.current, DeadLetterAccess(authorizer))
         return image.queueWarnings(of: group, topics: topics, staticBroker: staticConfigs)

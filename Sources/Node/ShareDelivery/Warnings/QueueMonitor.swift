@@ -5,8 +5,8 @@ import Partitions
 import Platform
 import Synchronization
 
-/// Keeps the warnings about the share groups in the partitions that this node leads in its health,
-/// and logs each when it begins.
+/// Shows warnings about the share groups of this node's led partitions in its health, and logs each
+/// when it begins.
 final class QueueMonitor: Sendable {
     /// A share group in a topic.
     struct Queue: Hashable {
@@ -33,7 +33,7 @@ final class QueueMonitor: Sendable {
     }
 
     private struct Findings {
-        /// What `warnings` follow from: the image's version, and whether each queue is a mirror's.
+        /// The inputs of `warnings`: the image's version, and whether each queue is a mirror's.
         var basis: (version: UInt64, queues: [Queue: Bool]) = (0, [:])
         var warnings: [QueueWarning] = []
         var losses: [Place: Loss] = [:]
@@ -47,7 +47,7 @@ final class QueueMonitor: Sendable {
 
     private static let maxListed = 10
     private static let lossShownFor = Int64.seconds(86_400)
-    /// The count is committed but its time is not, so a new leader cannot tell how old a loss is.
+    /// The count is committed but its time is not, so a new leader does not know how old a loss is.
     private static let earlierLossShownFor = Int64.seconds(3_600)
 
     private let inspector: QueueInspector
