@@ -8,7 +8,7 @@ import Partitions
 import Platform
 import ShareDelivery
 
-/// A partition at a cut, as the node that believed to lead it saw it.
+/// A partition at a cut, as seen by the node that believed it was the leader.
 struct CapturedPartition: Sendable {
     let partition: Partition
     /// The capture counts once leadership in this term is confirmed.
@@ -26,7 +26,7 @@ struct CapturedPartition: Sendable {
 
 /// A shard's steps of a cut.
 struct ShardCut: Sendable {
-    /// Quiesced groups that are woken at a time to confirm their leader.
+    /// How many quiesced groups are activated at a time to confirm their leader.
     private static let confirmationsInFlight = 512
 
     let maintenance: ShardMaintenance
@@ -102,7 +102,8 @@ struct ShardCut: Sendable {
                 try await maintenance.upload(targets.map { ($0.partition, $0.state.end) })
                 break
             } catch {
-                // One deleted topic must not cost the point; the metadata leader tells the cases apart.
+                // One deleted topic must not fail the point; the metadata leader distinguishes the
+                // cases.
                 guard targets.contains(where: { !$0.isStillLed }) else { throw error }
                 targets = targets.filter(needsUpload)
             }

@@ -19,13 +19,13 @@ struct CutError: Error, CustomStringConvertible {
 
 /// One attempt of the metadata leader at a consistent cut, up to the root that describes it.
 ///
-/// A node that fails a step is left out of the later ones. The cut counts if the remaining nodes
-/// vouch for every partition that may not be omitted, so a node that is down and leads nothing costs
-/// nothing.
+/// A node that fails a step is left out of the later ones. The cut is valid if the remaining nodes
+/// vouch for every partition that may not be omitted, so a node that is down and leads nothing does
+/// no harm.
 actor Cut: LoopActor {
     struct Taken: Sendable {
         let point: RecoveryPoint
-        /// The objects with its records, and the size that each has at least.
+        /// The objects with the point's records, and the minimum size of each.
         let objects: [ObjectName: Int]
         let omitsPartitions: Bool
     }
@@ -135,7 +135,7 @@ actor Cut: LoopActor {
         await perform(.capturePartitions)
         await perform(.confirm)
         let confirmed = vouched
-        // Spares the uploads of a cut that cannot count.
+        // Avoids the uploads of a cut that cannot be valid.
         try await requireAll(of: sources.published.current) { _, partition in
             before.groups[partition.groupID] == nil || confirmed.contains(partition.groupID)
         }
@@ -230,7 +230,8 @@ actor Cut: LoopActor {
 }
 
 extension MetadataImage {
-    /// Of the partitions that are not covered: the first that a cut needs, or else their topics.
+    /// Returns the first uncovered partition that a cut requires, or else the topics of the
+    /// uncovered ones.
     func gaps(
         omitting omittable: OmittableTopics?,
         _ isCovered: (Topic, Partition) -> Bool

@@ -14,7 +14,7 @@ actor CutParticipant: LoopActor {
 
     /// A step that takes longer is reported as running, and asked for again.
     static let responseTime = Int64.seconds(1)
-    /// A cut whose leader does not ask for so long is dropped, to free what it captured.
+    /// A cut whose leader sends no request for this long is dropped, to free its captures.
     private static let idleTimeout = Int64.seconds(30)
 
     nonisolated let loop: EventLoop

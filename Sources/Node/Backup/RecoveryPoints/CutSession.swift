@@ -11,10 +11,10 @@ import Partitions
 import Platform
 import ShareDelivery
 
-/// What one node holds and captures for one cut.
+/// One node's holds and captures for one cut.
 ///
 /// Captures are taken in memory without asking any other node, so commits are held only briefly.
-/// They count once each leadership is confirmed in the term of its capture.
+/// They become valid once each leadership is confirmed in the term of its capture.
 package actor CutSession: LoopActor {
     /// The parts of a node that a cut involves.
     package struct Sources: Sendable {
@@ -61,7 +61,7 @@ package actor CutSession: LoopActor {
 
     package nonisolated let loop: EventLoop
     private let sources: Sources
-    /// Tells this session's holds from those of the node's other sessions.
+    /// Distinguishes this session's holds from those of the node's other sessions.
     private let holdID: UInt64
     private var holds: [CoordinatorLeader<TransactionDriver>] = []
     private var offsets: [(leader: CoordinatorLeader<GroupDriver>, snapshot: OffsetsSnapshot)] = []

@@ -4,7 +4,7 @@ import ObjectStorage
 
 /// The topics whose partitions a cut may leave out, because the point would hold none of their records.
 struct OmittableTopics: Sendable {
-    /// Those with records in the last point; they may have stopped uploading since.
+    /// The topics with records in the last point; they may have stopped uploading since.
     private let saved: Set<KafkaUUID>
     private let staticConfigs: [String: String]
 

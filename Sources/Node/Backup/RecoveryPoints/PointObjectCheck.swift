@@ -9,9 +9,10 @@ import Platform
 actor PointObjectCheck: LoopActor {
     enum Verdict {
         case complete
-        /// The replicas have uploaded again what they could, which only a new cut names.
+        /// The replicas have uploaded the recoverable objects again, and only a new cut names
+        /// those.
         case outdated
-        /// The point is written all the same, or one lost object would end the backups of all topics.
+        /// The point is written anyway, or one lost object would end the backups of all topics.
         case lacks(first: ObjectName, count: Int)
     }
 
@@ -32,7 +33,7 @@ actor PointObjectCheck: LoopActor {
         loop = sources.cluster.loop
     }
 
-    /// `named` has the least size of each object.
+    /// `named` has the minimum size of each object.
     func verdict(on named: [ObjectName: Int]) async throws(ObjectStoreError) -> Verdict {
         let call = sources.lostObjects
         var lost = try await missing(of: named)

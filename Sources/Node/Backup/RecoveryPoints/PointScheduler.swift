@@ -11,9 +11,9 @@ import Platform
 /// While this node leads the metadata: takes recovery points one at a time, and collects after each.
 actor PointScheduler: LoopActor {
     private static let longestBackoff = Int64.seconds(30)
-    /// While a request waits.
+    /// The backoff while a request waits.
     private static let requestedBackoff = Int64.seconds(1)
-    /// An older point's age is given as this, so that no arithmetic overflows.
+    /// A point's age is capped at this, so that no arithmetic overflows.
     private static let maxAgeMilliseconds: Int64 = 1 << 40
     /// Failed attempts before partitions are omitted; they outlast an election.
     private static let attemptsWithAllPartitions = 5
@@ -68,7 +68,7 @@ actor PointScheduler: LoopActor {
 
     private var leaders: LeaderTable { sources.cluster.environment.leaders }
 
-    /// Takes what the metadata leader reported; a new leader may know less than its predecessor did.
+    /// Adopts the metadata leader's status; a new leader may know less than its predecessor did.
     func adopt(_ reported: PointStatus) {
         guard leaders.epoch(of: MetadataPartition.groupID) == nil else { return }
         let known = status.newest
@@ -203,7 +203,7 @@ actor PointScheduler: LoopActor {
         }
     }
 
-    /// Why a cut cannot count; found without a request to the store or a hold on commits.
+    /// Returns why a cut cannot be valid, without a request to the store or a hold on commits.
     private func obstacle() async -> String? {
         let image = sources.published.current
         if let reason = image.obstacleToRecoveryPoints { return reason }
@@ -215,7 +215,7 @@ actor PointScheduler: LoopActor {
     }
 
     private func fail(_ cut: CutID, _ reason: String) {
-        // A leader election costs an attempt or two, which is no news.
+        // A leader election costs an attempt or two, which is not worth a warning.
         if let failures,
             failures.count == 3 || (failures.count > 3 && status.failure?.reason != reason)
         {

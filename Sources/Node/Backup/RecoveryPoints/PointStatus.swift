@@ -18,15 +18,15 @@ enum PointRequest: Sendable, Equatable, BinaryCodable {
     ]).ignoringTrailingBytes
 }
 
-/// What the metadata leader knows of recovery points; the other nodes keep a copy.
+/// The metadata leader's status of recovery points; the other nodes keep a copy.
 struct PointStatus: Sendable, Equatable, BinaryCodable {
     struct Newest: Sendable, Equatable, BinaryCodable {
-        /// The lowest id for a point that was found in the bucket.
+        /// A point that was found in the bucket has the lowest id.
         let cut: CutID
         /// When the cut began, by this node's monotonic clock.
         var began: Int64
         let summary: RecoveryPointSummary
-        /// Why it does not restore all of its records.
+        /// Why the point does not restore all of its records.
         var defect: String?
 
         static let layout = Layout(
@@ -56,9 +56,9 @@ struct PointStatus: Sendable, Equatable, BinaryCodable {
     /// The last attempt that has begun.
     var lastCut = CutID(term: 0, number: 0)
     var newest: Newest?
-    /// Of the last attempt that has ended.
+    /// The failure of the last attempt that has ended.
     var failure: Failure?
-    /// What the last collection found that needs an operator.
+    /// The findings of the last collection that need an operator.
     var collectionFailure: String?
 
     /// Release 0.2.0 neither sends nor reads the defect.

@@ -27,7 +27,7 @@ package actor PointVerifier: LoopActor {
 
     package nonisolated let loop: EventLoop
     private let sources: CutSession.Sources
-    /// Spares the next step the point's parts.
+    /// Saves the next step from reading the point's parts again.
     private var cached: (point: RecoveryPoint, objects: [Object])?
     private var cacheTimer: LoopTimer?
     private var isRunning = false

@@ -22,7 +22,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     )
     private static let pollInterval = Int64.milliseconds(25)
     private static let callTimeout = Int64.seconds(1)
-    /// A request outlasts failed attempts for so long, which covers a leader election.
+    /// A request outlasts failed attempts for this long, which covers a leader election.
     private static let retryTime = Int64.seconds(10)
     /// Added to two intervals before a point is overdue.
     private static let overdueMargin = Int64.seconds(10)
@@ -123,9 +123,10 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     // MARK: Purges
 
-    /// While this node leads the metadata, its points do not keep those that name one of the objects.
+    /// While this node leads the metadata, new points do not keep older points that name a suspect
+    /// object.
     ///
-    /// Only a point that has all partitions and all its objects takes their place.
+    /// Only a point that has all partitions and all its objects replaces them.
     package func expirePoints(naming suspects: SuspectObjects?) async {
         await scheduler.expirePoints(naming: suspects)
     }
@@ -166,7 +167,8 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         )
     }
 
-    /// The leader's status only counts them, as every node polls it; the root has their names.
+    /// The leader's status only counts omitted topics, as every node polls it; the root has their
+    /// names.
     private func withOmittedTopics(_ summary: RecoveryPointSummary) async -> RecoveryPointSummary {
         guard summary.omittedTopics.isEmpty, summary.tieredTopics < summary.topics,
             let id = RecoveryPointID(summary.id),
@@ -206,7 +208,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     private func age(_ status: PointStatus) -> Int64 { now - (status.newest?.began ?? startTime) }
 
-    /// What is wrong with the cluster's recovery points, as sentences.
+    /// Describes the faults of the cluster's recovery points, as sentences.
     package func issues() async -> [String] {
         let reported = await askLeader(.status)
         let status = await scheduler.status

@@ -266,7 +266,7 @@ package struct MetadataRestorer: Sendable {
         reportUntiered(cluster.point.topics)
     }
 
-    /// This node's own `log.remote.storage.enable` counts before that of the old nodes.
+    /// This node's own `log.remote.storage.enable` takes precedence over that of the old nodes.
     private func reportUntiered(_ topics: [RecoveryPoint.Topic]) {
         let image = published.current
         let untiered = topics.filter { saved in

@@ -11,11 +11,12 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Has the leader of a restored partition commit what the recovery point holds, before it serves.
+/// Has the leader of a restored partition commit the recovery point's content before it serves.
 ///
 /// The leader commits the manifest, an abort marker per open transaction, and last
-/// ``PartitionCommand/restored(epoch:)``; for `__consumer_offsets`, the saved offsets instead. Nothing
-/// else is proposed until then, so the next leader can begin again wherever one has stopped.
+/// ``PartitionCommand/restored(epoch:)``; for `__consumer_offsets`, the saved offsets instead.
+/// Nothing else is proposed until then, so the next leader can begin again wherever the previous
+/// one stopped.
 package final class PartitionRestorer: LeadershipGate {
     private static let retryInterval = Int64.milliseconds(100)
     private static let offsetBatchBytes = 1 << 20

@@ -5,7 +5,7 @@ import ObjectStorage
 import Platform
 import ShareDelivery
 
-/// What a cluster that is restored from a point lacks.
+/// Lists the state that a cluster restored from a point lacks.
 struct RestoreDifferences {
     private static let namedObjects = 10
 

@@ -19,13 +19,14 @@ package struct RestoreError: Error, CustomStringConvertible {
     }
 }
 
-/// What `chronik-server restore` leaves in a data directory; it is removed once the restore is done.
+/// The file that `chronik-server restore` leaves in a data directory until the restore is done.
 package struct RestoreFile: Sendable, Equatable {
     private static let maxBytes = 256 << 10
 
     let url: String
     let point: String
-    /// As the command saw it, so that of two restores that are prepared together only one succeeds.
+    /// The highest owner that the command saw, so that only one of two concurrently prepared
+    /// restores succeeds.
     let highestOwner: UInt32
     /// Whether the command could decrypt users, so that a start without the key is a mistake.
     var restoresUsers = false

@@ -8,13 +8,13 @@ import Platform
 /// A recovery point that was read and verified, and what an operator should know before using it.
 package struct RestorePlan: Sendable {
     package let point: RecoveryPoint
-    /// The newest under the prefix; its time tells whether a cluster still writes there.
+    /// The newest point under the prefix; its time shows whether a cluster still writes there.
     package let newest: RecoveryPoint?
     /// Unless a point was asked for: the newest of each other cluster that shares the prefix.
     package let alternatives: [RecoveryPoint]
     /// The keys of objects with records that the point names and the store lacks, sorted.
     package let missingObjects: [String]
-    /// What the restored cluster lacks.
+    /// The state that the restored cluster lacks.
     package let differences: [Difference]
     package let userCount: Int
     /// Never ``SavedUsers/Contents/wrongKey``.
@@ -24,7 +24,7 @@ package struct RestorePlan: Sendable {
     let highestOwner: UInt32
 }
 
-/// What `chronik-server restore` does; it only reads the store, and retries nothing.
+/// Implements `chronik-server restore`; it only reads the store, and retries nothing.
 package enum RestorePreparation {
     /// A point under the prefix, or why it cannot be read.
     package struct Listed: Sendable {
@@ -80,7 +80,8 @@ package enum RestorePreparation {
         let provisional = try await owners.provisionalWriters(of: ids, in: source)
         let others =
             wanted != nil || provisional.isEmpty ? [] : alternatives(to: point.id, in: listed)
-        // Nothing in the store tells a rehearsal from a real restore, and either guess loses records.
+        // The store does not distinguish a rehearsal from a real restore, and a wrong guess loses
+        // records.
         guard provisional[point.id.incarnation] == nil || others.isEmpty else {
             let choices = ([point] + others).map {
                 "--point \($0.id) (\(UTCText.iso8601(milliseconds: $0.time)))"
@@ -173,7 +174,8 @@ package enum RestorePreparation {
 
     // MARK: The directory
 
-    /// Refuses a directory that holds anything of a node; one that is only prepared may be so again.
+    /// Refuses a directory that holds any node data; one that is only prepared may be prepared
+    /// again.
     package static func checkEmpty(_ path: String, _ files: FileSystem) throws {
         try DataDirectory.expectNoneOfKafkas(path, files)
         let isUsed =

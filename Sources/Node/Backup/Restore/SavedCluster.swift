@@ -7,14 +7,14 @@ import NodeCore
 import ObjectStorage
 import Platform
 
-/// All that a recovery point holds beside records, and what a new cluster makes of it.
+/// A recovery point's content other than records, and the new cluster's state derived from it.
 struct SavedCluster: Sendable {
     /// Between the highest saved leader epoch and a restored cluster's first, per incarnation.
     ///
     /// The old cluster went on after the point, and clients ignore leaders of epochs below those
     /// that they have seen.
     static let epochGap: Int64 = 100_000
-    /// The same for producer ids, which clients of the old cluster may still hold.
+    /// The same gap for producer ids, which clients of the old cluster may still hold.
     static let producerIDGap: Int64 = 1 << 30
 
     private struct PartitionKey: Hashable {
@@ -68,7 +68,7 @@ struct SavedCluster: Sendable {
 
     // MARK: Metadata
 
-    /// How the cluster that claims `incarnation` begins.
+    /// Returns the initial state of the cluster that claims `incarnation`.
     func restore(as incarnation: UInt32) throws(RestoreError) -> ClusterRestore {
         // Clusters in between may have been restored from this point too, and left none of their own.
         let steps = max(1, Int64(incarnation) - Int64(point.id.incarnation))
@@ -146,7 +146,7 @@ struct SavedCluster: Sendable {
             topic.partitions.indices.contains(Int(saved.partition))
         else { return nil }
         let log = manifest(ofTopic: topic.id, index: saved.partition)?.offsets ?? .zero ..< .zero
-        // A negative offset says that there is none.
+        // A negative offset means that there is none.
         let offset =
             saved.offset < 0
             ? saved.offset
