@@ -22,7 +22,8 @@ extension APIKey {
         isFlexible(version: version) ? 2 : 1
     }
 
-    /// ApiVersions answers with header 0 always: the client does not know yet what we speak.
+    /// ApiVersions always responds with header version 0, since the client does not know the
+    /// broker's versions yet.
     package func responseHeaderVersion(for version: Int16) -> Int16 {
         self != .apiVersions && isFlexible(version: version) ? 1 : 0
     }

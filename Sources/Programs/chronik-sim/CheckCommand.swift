@@ -1,6 +1,6 @@
 import KafkaHistory
 
-/// `chronik-sim check`: whether Chronik may have a history.
+/// `chronik-sim check`: checks whether a recorded history is one that Chronik may produce.
 enum CheckCommand {
     static func run(path: String) throws(SimError) -> Bool {
         let text = try Input.read(path: path)

@@ -1,12 +1,12 @@
 import ClusterSimulation
 import Glibc
 
-/// Many runs, each in a process of its own, so that one that ends itself is only one that failed.
+/// Plays many runs, each in its own process, so that a run that traps counts as just one failure.
 struct ClusterBatch {
     private let settings: ClusterSettings
     private var runs = 0
     private var figures = RunFigures()
-    /// What was broken, and in which seeds.
+    /// The violated rules, each with its seeds.
     private var found: [(rule: String, seeds: [UInt64])] = []
     private var lastProgress = 0
     /// Rare paths, and in how many runs they were taken.
@@ -19,7 +19,7 @@ struct ClusterBatch {
         let last = settings.isEndless ? UInt64.max : settings.seeds?.upperBound ?? next
         var taken = next
         var underWay: [(seed: UInt64, process: Subprocess)] = []
-        // What has ended before a seed that is told of first.
+        // The runs that have ended before an earlier seed, which is reported first.
         var ended: [UInt64: (text: String, isWell: Bool)] = [:]
         while true {
             while underWay.count < settings.processes, next <= last, goesOn {
@@ -45,7 +45,7 @@ struct ClusterBatch {
         return found.isEmpty
     }
 
-    /// An endless run ends with what it finds.
+    /// An endless batch stops at its first violation.
     private var goesOn: Bool { !settings.isEndless || found.isEmpty }
 
     private mutating func take(_ seed: UInt64, _ end: (text: String, isWell: Bool)) {

@@ -2,9 +2,9 @@ import ClusterSimulation
 import Glibc
 import Platform
 
-/// `chronik-sim cluster` and `link`: runs of whole clusters, one a seed.
+/// `chronik-sim cluster` and `link`: runs of whole clusters, one per seed.
 enum ClusterCommand {
-    /// Plays the runs; answers whether all of them went well.
+    /// Plays the runs, and returns whether all of them passed.
     static func run(_ settings: ClusterSettings) throws(SimError) -> Bool {
         if settings.isEndless || settings.seeds.map({ $0.count > 1 }) ?? false {
             var batch = ClusterBatch(settings)
@@ -70,7 +70,7 @@ enum ClusterCommand {
     }
 }
 
-/// What runs came to, in figures that add up.
+/// The statistics of runs, which can be added up.
 struct RunFigures {
     var milliseconds = 0
     var spentMilliseconds = 0
@@ -97,7 +97,7 @@ struct RunFigures {
     }
 
     private typealias Figure = any WritableKeyPath<RunFigures, Int> & Sendable
-    /// All of them, as a line tells them.
+    /// All figures, in their order in a tally line.
     private static let all: [Figure] = [
         \.milliseconds, \.spentMilliseconds, \.steps, \.records, \.acknowledged, \.responseCount,
         \.episodes, \.faultCounts, \.leaders,
@@ -128,13 +128,13 @@ struct RunFigures {
     }
 }
 
-/// What one run came to, in a line that another process reads.
+/// The result of one run, as a line that another process parses.
 struct RunTally {
     var figures: RunFigures
     var trace: String
     /// Rare paths that were taken, as `name=count` with commas between.
     var marks: String
-    /// The first rule that was broken; empty when none was.
+    /// The first rule that was violated; empty if none was.
     var rule: String
 
     init(_ outcome: ClusterOutcome, _ spent: Double) {
@@ -162,7 +162,7 @@ struct RunTally {
     }
 }
 
-/// Rare paths and how often they were taken, in words.
+/// Formats the rare paths and how often they were taken.
 enum Marks {
     static func text(_ marks: [(name: String, count: Int)]) -> String {
         marks.map { "\($0.name) \($0.count)" }.joined(separator: ", ")

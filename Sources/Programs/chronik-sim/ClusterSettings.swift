@@ -1,15 +1,15 @@
 import Arguments
 import ClusterSimulation
 
-/// What `chronik-sim cluster` or `link` is to do.
+/// The options of `chronik-sim cluster` and `link`.
 struct ClusterSettings: Equatable {
-    /// The seed in it is that of the first run.
+    /// Its seed is that of the first run.
     var plan = ClusterPlan(seed: 0)
     var seeds: ClosedRange<UInt64>?
     var isEndless = false
     var processes = 1
     var isVerbose = false
-    /// Prints a line a run, for the process that collects them.
+    /// Prints one line per run, for the process that collects them.
     var isTallied = false
     var historyPath: String?
 
@@ -179,7 +179,7 @@ struct ClusterSettings: Equatable {
         }
     }
 
-    /// The arguments that play one run, told in one line.
+    /// The arguments that play one run and print its tally line.
     func arguments(seed: UInt64) -> [String] {
         var plan = plan
         plan.seed = seed

@@ -1,9 +1,9 @@
 import Glibc
 import RaftSimulation
 
-/// `chronik-sim groups`: runs of whole groups, one a seed.
+/// `chronik-sim groups`: runs of whole Raft groups, one per seed.
 enum GroupRun {
-    /// Plays the runs; answers whether all of them went well.
+    /// Plays the runs, and returns whether all of them passed.
     static func run(_ settings: GroupSettings) -> Bool {
         guard let seeds = settings.seeds else { return true }
         TrapReport.install()
@@ -58,7 +58,7 @@ enum GroupRun {
     }
 }
 
-/// What many runs add up to.
+/// The totals of many runs.
 struct Total {
     private(set) var runs = 0
     private var events = 0
@@ -107,7 +107,7 @@ struct Total {
     }
 }
 
-/// Says which run it was if the core's own preconditions end the process.
+/// Reports which run was playing if a precondition of the core ends the process.
 enum TrapReport {
     // Written before a run and read by the signal handler of the same thread.
     nonisolated(unsafe) private static let buffer = UnsafeMutablePointer<UInt8>.allocate(

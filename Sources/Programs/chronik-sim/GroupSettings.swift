@@ -1,7 +1,7 @@
 import Arguments
 import RaftSimulation
 
-/// What `chronik-sim groups` and `chronik-sim planted` are to do.
+/// The options of `chronik-sim groups` and `chronik-sim planted`.
 struct GroupSettings: Equatable {
     var seeds: ClosedRange<UInt64>?
     var replicas: Int?

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Whole texts to the standard streams, written at once and in order.
+/// Writes whole texts to the standard streams, unbuffered and in order.
 enum Output {
     static func write(_ text: String) { write(text, to: STDOUT_FILENO) }
 
@@ -23,7 +23,7 @@ enum Output {
                 let part = UnsafeBufferPointer(rebasing: rest)
                 let count = Glibc.write(descriptor, part.baseAddress, part.count)
                 if count < 0 && errno == EINTR { continue }
-                // Nobody reads on: nothing is left to be said.
+                // The reader has gone, so there is nowhere to report the error.
                 guard count > 0 else { exit(EX_IOERR) }
                 rest = rest.dropFirst(count)
             }

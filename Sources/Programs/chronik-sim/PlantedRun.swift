@@ -1,9 +1,9 @@
 import RaftSimulation
 
-/// `chronik-sim planted`: how often each planted bug is found, as a table.
+/// `chronik-sim planted`: prints a table of how often each planted bug is found.
 ///
-/// Runs are played in processes of their own, because a bug may make the core stop itself; that
-/// counts as found.
+/// Runs are played in separate processes, because a bug may make the core trap; that counts as
+/// found.
 enum PlantedRun {
     static func run(_ settings: GroupSettings) throws(SimError) {
         let seeds = settings.seeds ?? 1...1_000
@@ -26,7 +26,7 @@ enum PlantedRun {
         }
     }
 
-    /// What each seed comes to: `ok`, an invariant, or `precondition`.
+    /// The result of each seed: `ok`, an invariant, or `precondition`.
     private static func findings(
         of bug: PlantedBug,
         in seeds: ClosedRange<UInt64>,

@@ -1,6 +1,6 @@
 import Arguments
 
-/// Turns arguments into what is to be done.
+/// Parses the arguments into a command.
 enum SimCommandLine {
     enum Command: Equatable {
         case help(String)
@@ -101,7 +101,7 @@ enum SeedOptions {
         "All runs from A to B."
     )
 
-    /// Those of the later of the two options.
+    /// The seeds of whichever of the two options comes last.
     static func chosen(in arguments: ParsedArguments) -> ClosedRange<UInt64>? {
         arguments.entries.last { [seed.spec.name, seeds.spec.name].contains($0.name) }
             .flatMap { range($0.text) }

@@ -20,10 +20,10 @@ enum SimProgram {
     }
 }
 
-/// Why the program ends without having done what it was asked.
+/// An error that ends the program before it completes its command.
 enum SimError: Error, Equatable, CustomStringConvertible {
     case usage(String)
-    /// A script that is none, with the line where it stops being one.
+    /// A script or history that does not parse, with the line of the error.
     case malformed(path: String, line: Int, reason: String)
     case unreadable(path: String, reason: String)
     case cannotSpawn(reason: String)

@@ -1,9 +1,9 @@
 import Glibc
 
-/// This very program, run in a process of its own.
+/// This program, run in a child process.
 struct Subprocess {
     let id: pid_t
-    /// What it prints.
+    /// The descriptor from which the child's output is read.
     let output: Int32
 
     static func start(_ arguments: [String]) throws(SimError) -> Subprocess {
@@ -31,7 +31,7 @@ struct Subprocess {
         return Subprocess(id: process, output: ends[0])
     }
 
-    /// Waits until one of them prints or ends; which, of those that have.
+    /// Waits until one of the processes prints or exits, and returns its index.
     static func awaitAny(of processes: [Subprocess]) -> Int {
         var ends = processes.map { pollfd(fd: $0.output, events: Int16(POLLIN), revents: 0) }
         while true {
@@ -41,7 +41,7 @@ struct Subprocess {
         }
     }
 
-    /// Everything it printed, once it has ended, and whether it ended well.
+    /// Waits for the process, and returns its output and whether it succeeded.
     func finish() throws(SimError) -> (text: String, isWell: Bool) {
         defer { close(output) }
         let text = try Input.read(descriptor: output, name: "the run")
@@ -50,7 +50,7 @@ struct Subprocess {
         return (text, status == 0)
     }
 
-    /// Runs it to its end, and takes what it prints.
+    /// Runs a process to its end, and returns its output.
     static func output(of arguments: [String]) throws(SimError) -> String {
         try start(arguments).finish().text
     }

@@ -1,9 +1,9 @@
 import KafkaProtocol
 
-/// Says whether Chronik may have a history, whoever wrote it.
+/// Checks whether a history, from any source, is one that Chronik may produce.
 ///
-/// The rules are those of `docs/internals/history-format.md`. Everything is reported in the order in which the
-/// history has it, so that the same history gives the same words.
+/// The rules are those of `docs/internals/history-format.md`. Violations are reported in the order
+/// of the history, so that the same history gives the same report.
 package struct HistoryChecker {
     private static let maxViolations = 100
 
@@ -156,7 +156,7 @@ package struct HistoryChecker {
         report { checks.check($0) }
     }
 
-    // MARK: What was acknowledged, against what is there
+    // MARK: Acknowledged records against stored records
 
     private mutating func checkAcknowledged() {
         for produce in ledger.produces where !compacted.contains(produce.topic) {
@@ -189,7 +189,8 @@ package struct HistoryChecker {
         )
     }
 
-    /// No record that nobody sent, none twice, none out of order, where that was promised.
+    /// Every record was sent, and none is duplicated or out of order where the producer guarantees
+    /// that.
     private mutating func checkContents(
         _ entries: [HistoryEvent.Entry],
         of place: TopicPartition,
@@ -199,7 +200,7 @@ package struct HistoryChecker {
         var seen: [String: Int64] = [:]
         var newest: [String: Int] = [:]
         for entry in entries {
-            // Words are made for what is wrong only.
+            // The description is built only for a violation.
             var at: String { "\(name) at \(entry.offset)" }
             let label = ledger.label(in: place.topic, key: entry.key, value: entry.value)
             guard let key = label, let produce = ledger[key], produce.key == entry.key,
@@ -230,7 +231,7 @@ package struct HistoryChecker {
         }
     }
 
-    /// Where order is promised, what was sent later is acknowledged at a larger offset.
+    /// Where order is guaranteed, a record that was sent later is acknowledged at a larger offset.
     private mutating func checkSends() {
         struct Lane: Hashable {
             let process: String
@@ -267,9 +268,9 @@ package struct HistoryChecker {
         }
     }
 
-    // MARK: One record an offset
+    // MARK: One record per offset
 
-    /// Nobody ever hears of two records at one offset.
+    /// No client ever sees two different records at one offset.
     private mutating func checkOffsets() {
         struct Known {
             let key: String?
@@ -279,7 +280,7 @@ package struct HistoryChecker {
         var found: [String] = []
         let compacted = compacted
         func isAt(_ place: TopicPartition, _ offset: Int64, _ key: String?, _ how: String) {
-            // There keys repeat, and ``CompactedLog`` compares whole records.
+            // In a compacted topic keys repeat, so ``CompactedLog`` compares whole records.
             if compacted.contains(place.topic) { return }
             if let before = known[place]?[offset] {
                 guard before.key != key else { return }

@@ -1,11 +1,11 @@
 import Bytes
 import KafkaProtocol
 
-/// Something that a client did or was told, that was done to the cluster, or that a node holds.
+/// A client's request or response, an action on the cluster, or the content of a node.
 ///
 /// The names are those of `docs/internals/history-format.md`.
 package struct HistoryEvent: Sendable {
-    /// How a question ended, or that it was asked.
+    /// The start of an operation, or its outcome.
     package enum Phase: String, Sendable {
         case invoke, ok, fail, unknown
     }
@@ -90,7 +90,7 @@ package struct HistoryEvent: Sendable {
     }
 }
 
-/// What is wrong with a history.
+/// A rule that a history violates.
 package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
     package enum Rule: String, Sendable, CaseIterable {
         case acknowledgedRecordLost = "acknowledged record lost"
@@ -122,30 +122,29 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case zombieNotFenced = "zombie not fenced"
         case hangingTransaction = "hanging transaction"
         case malformedHistory = "malformed history"
-        /// What only a simulation can tell: it did not become whole again.
+        /// Only in simulations: the cluster did not recover after the faults.
         case notConverged = "not converged"
-        /// What only a simulation can tell: a client got an answer that it should not get.
+        /// Only in simulations: a client got a response that it should not get.
         case wrongResponse = "wrong answer"
-        /// What only a simulation can tell: two members of a group owned a partition at once.
+        /// Only in simulations: two members of a group owned a partition at once.
         case twoOwners = "two owners"
-        /// What only a simulation can tell: the bucket lacks an object that is needed.
+        /// Only in simulations: the bucket lacks an object that is needed.
         case objectLost = "object lost"
-        /// What only a simulation can tell: the bucket keeps an object that nothing names.
+        /// Only in simulations: the bucket keeps an object that nothing names.
         case objectLeaked = "object leaked"
-        /// What only a simulation can tell: a file or an object holds a record after its purge.
+        /// Only in simulations: a file or an object holds a record after its purge.
         case purgedRecordKept = "purged record kept"
-        /// What only a simulation can tell: a cluster changed a prefix that it does not own.
+        /// Only in simulations: a cluster changed a prefix that it does not own.
         case notOwner = "not the owner"
-        /// What only a simulation can tell: a client was served without the right to it.
+        /// Only in simulations: a client was served without being authorized.
         case unauthorized = "unauthorized access"
-        /// What only a simulation can tell: a node or a recovery point has older users, ACLs or
-        /// quotas than it must.
+        /// Only in simulations: a node or a recovery point has outdated users, ACLs or quotas.
         case securityChangeLost = "security change lost"
-        /// What only a simulation can tell: an id, or a subject's version, named two schemas.
+        /// Only in simulations: an id, or a subject's version, named two schemas.
         case twoSchemas = "two schemas"
-        /// What only a simulation can tell: a registry lacks a registration or a deletion.
+        /// Only in simulations: a registry lacks a registration or a deletion.
         case schemaChangeLost = "schema change lost"
-        // Those of a ``ShareHistory``.
+        // The rules of a ``ShareHistory``.
         case settledRecordDelivered = "settled record delivered"
         case recordNotSettled = "record not settled"
         case wrongDeadLetter = "wrong dead letter"
@@ -157,7 +156,7 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case waitTooLong = "wait too long"
         case lastAttemptShared = "last attempt not alone"
         case deadLetterCircle = "dead letters in a circle"
-        // Those of a link.
+        // The rules of a link.
         case mirrorDiffers = "mirror differs"
         case wrongPromotion = "wrong promotion"
         case wrongPosition = "wrong position"

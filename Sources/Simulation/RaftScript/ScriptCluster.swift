@@ -177,7 +177,7 @@ package struct ScriptCluster {
         }
     }
 
-    /// Delivers what is on its way to a replica; answers whether there was anything.
+    /// Delivers the messages in flight to a replica, and returns whether there were any.
     @discardableResult
     private mutating func deliver(to id: ReplicaID, type: String? = nil) -> Bool {
         func concerns(_ message: ScriptMessage) -> Bool {

@@ -1,14 +1,15 @@
 import Raft
 
-/// What travels in a scripted network: a message between replicas, or word from a replica's own
-/// threads, which only exist when storage writes are asynchronous.
+/// A message in a scripted network: between replicas, or from a replica's own threads, which exist
+/// only if storage writes are asynchronous.
 struct ScriptMessage {
     enum Content {
         case message(Message)
         /// A replica's acknowledgement to itself, as it would come from a peer.
         case ownVote(ready: UInt64, isPreVote: Bool)
         case ownAppend(ready: UInt64, through: LogIndex)
-        /// The writes of a Ready are durable; the log ended so when it was taken.
+        /// The writes of a Ready are durable; the index and term are the log's end when it was
+        /// taken.
         case written(ready: UInt64, lastIndex: LogIndex, lastTerm: Term)
         case applied([RaftEntry])
     }
@@ -58,8 +59,8 @@ final class ScriptReplica {
         if isAsynchronous { return handOut(ready) }
         write(ready)
         let messages = (ready.messages + ready.persistedMessages).map(wrap)
-        // Changes of membership take effect while entries are applied, before the node hears that
-        // its own entries are durable.
+        // Membership changes take effect while entries are applied, before the node learns that its
+        // own entries are durable.
         apply(ready.committedEntries)
         if let last = ready.committedEntries.last { node.onApplied(last.index) }
         node.onPersisted(ready.number)

@@ -29,7 +29,7 @@ extension ScriptCluster {
         for _ in 0..<count { try addReplica(directive, startingFrom: metadata) }
     }
 
-    /// What `add-nodes` takes; the last two say nothing here.
+    /// The options of `add-nodes`; the last two are ignored.
     private static let options = [
         "voters", "learners", "index", "async-storage-writes", "prevote", "checkquorum",
         "read-only", "inflight", "max-committed-size-per-ready", "step-down-on-removal",

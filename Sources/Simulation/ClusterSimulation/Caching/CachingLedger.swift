@@ -14,26 +14,27 @@ import WriteCaching
 final class CachingLedger {
     private enum Replica {
         case caching
-        /// At this time, and it has not caught up since.
+        /// The replica crashed at this time, and has not caught up since.
         case crashed(at: Int64, isAbstaining: Bool)
     }
 
-    /// For a clock that runs slow, and for the disk.
+    /// A margin for a clock that runs slow, and for the disk.
     private static let slack = Int64.milliseconds(700)
-    /// They can keep a node from syncing in time.
+    /// The faults that can keep a node from syncing in time.
     private static let stalls: ClusterFaults = [.pauses, .targeted, .fullDisks, .syncErrors]
 
-    /// Those that get `write.caching`; at least one other stays without, unless there is only one.
+    /// The topics that get `write.caching`; at least one stays without it, unless there is only
+    /// one.
     let topics: [String]
     private(set) var lastLosses: [TopicPartition: Range<Int64>] = [:]
-    /// Of the cluster that this one is restored from; a recovery point may name them.
+    /// The losses of the cluster that this one is restored from; a recovery point may name them.
     private(set) var inheritedLosses: [TopicPartition: [Range<Int64>]] = [:]
     private unowned let world: ClusterWorld
     /// Remembered, since no node has metadata while all of them start.
     private var places: [UInt64: TopicPartition] = [:]
     /// By Raft group and node.
     private var replicas: [UInt64: [Int32: Replica]] = [:]
-    /// By Raft group, when the last of a majority crashed at the earliest, for an election since.
+    /// Per Raft group, the earliest time at which a majority had crashed, for a later election.
     private var majorityCrashes: [UInt64: Int64] = [:]
 
     /// `nil` in a run without cached topics.
@@ -75,7 +76,7 @@ final class CachingLedger {
         }
     }
 
-    /// The node whose turn it is has come by a mark.
+    /// The currently executing node has reached a coverage mark.
     func met(_ mark: CoverageMark, at node: SimulatedNode, group: UInt64, _ number: UInt64) {
         switch (mark, replicas[group]?[node.id]) {
         case (.entriesCached, .crashed(_, isAbstaining: true)), (.entriesCached, .caching): break

@@ -11,13 +11,13 @@ struct CachingWorkload: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     static let salt: UInt64 = 0xCAC4_ED00_CAC4_ED00
 
-    /// They end a process at any moment, on any node.
+    /// The faults that end a process at any moment, on any node.
     private static let crashes: ClusterFaults = [
         .kills, .powerCuts, .blackouts, .targeted, .syncErrors, .fullDisks, .tornFlushes,
         .interruptedWrites, .diskMistakes, .indexDamage, .upgrades, .wrongSettings,
         .unequalSettings,
     ]
-    /// They take data from one node, the run's victim.
+    /// The faults that destroy data on one node, the run's victim.
     private static let ofVictim: ClusterFaults = [.damage, .newestWAL, .wipes, .emptyDisks]
 
     private let world: ClusterWorld

@@ -9,8 +9,8 @@ struct ChangelogKeys {
 
     private let producer: String
     private let sharedKeys: Int
-    /// If not, it keeps to keys of its own and deletes none: a record without a reliable offset
-    /// could excuse the loss of others of its key.
+    /// If false, the producer uses only private keys and deletes none: a record without a reliable
+    /// offset could excuse the loss of other records of its key.
     private let knowsOffsets: Bool
     private var privateKeys: [String] = []
     private var lastNumber = 0

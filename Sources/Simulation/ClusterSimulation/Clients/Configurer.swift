@@ -5,11 +5,11 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Changes settings of the topics again and again, never to the same value twice; what was
-/// acknowledged last must be there in the end.
+/// Keeps changing topic settings, never to the same value twice; the last acknowledged value must
+/// remain.
 final class Configurer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    /// But for the first they change nothing; each is one more that may be lost.
+    /// Only the first key has an effect; each of the others is one more change that may be lost.
     private static let keys = ["retention.ms", "flush.ms", "flush.messages"]
     private struct Setting: Hashable {
         let topic: String
@@ -21,7 +21,7 @@ final class Configurer: @unchecked Sendable {
     private var last: Int64
     /// The value that was acknowledged last.
     private var acknowledged: [Setting: String] = [:]
-    /// Values that were sent and not answered: each may be taken at any later time.
+    /// Values that were sent without a response; each may take effect at any later time.
     private var open: [Setting: Set<String>] = [:]
     private(set) var hasEnded = false
 
@@ -56,7 +56,7 @@ final class Configurer: @unchecked Sendable {
         }
     }
 
-    /// What of it a node does not know; `nil` when nothing is lost.
+    /// Describes an acknowledged setting that a node lacks; `nil` if none is lost.
     func loss(at node: SimulatedNode) -> String? {
         for topic in world.topics {
             for key in Self.keys {

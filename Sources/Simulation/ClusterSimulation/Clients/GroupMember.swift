@@ -26,7 +26,7 @@ final class GroupMember: @unchecked Sendable {
 
     private var world: ClusterWorld { client.world }
 
-    /// In long runs as long as in life, for the sake of few heartbeats.
+    /// Long runs use a realistic timeout, to keep the number of heartbeats low.
     private var sessionTimeout: Int64 {
         .seconds(world.plan.isLong ? 30 : 3)
     }
@@ -64,7 +64,7 @@ final class GroupMember: @unchecked Sendable {
         return coordinator
     }
 
-    /// What an error of the coordinator asks for.
+    /// Reacts to an error from the coordinator.
     private func note(_ code: Int16) {
         switch ErrorCode(rawValue: code) {
         case .notCoordinator, .coordinatorNotAvailable: coordinator = nil
@@ -73,7 +73,7 @@ final class GroupMember: @unchecked Sendable {
         }
     }
 
-    /// Clients do not expect every API to tell them that the coordinator is loading.
+    /// Clients do not expect every API to report that the coordinator is loading.
     private func expectNotLoading(_ code: Int16, _ api: APIKey) {
         guard ErrorCode(rawValue: code) == .coordinatorLoadInProgress else { return }
         world.report(.wrongResponse, "\(name): \(api) says that the coordinator is loading")
@@ -164,7 +164,7 @@ final class GroupMember: @unchecked Sendable {
         return true
     }
 
-    /// What this member was assigned last.
+    /// The member's latest assignment.
     private var own: [TopicPartition] = []
 
     private func encode(_ places: [TopicPartition]) -> ByteSlice {
@@ -287,7 +287,7 @@ final class GroupMember: @unchecked Sendable {
         var round = 0
         while step == .stay && !world.areGroupsEnding {
             round += 1
-            // While all is calm, most rounds only say that it is there.
+            // Between fault periods, most rounds only send a heartbeat.
             let isBusy = !client.isCalm || client.generator.chance(1, in: 8)
             if isBusy { _ = await sessions.poll(readers, waitMilliseconds: 0) }
             await client.rest(upTo: .milliseconds(400), atMost: sessionTimeout / 2)
@@ -300,7 +300,7 @@ final class GroupMember: @unchecked Sendable {
                 step = .join
             }
             if client.generator.chance(1, in: 60) {
-                // Long enough to be thought dead.
+                // Long enough for the session to expire.
                 await client.pause(upTo: 8 * sessionTimeout / 3)
             }
         }
@@ -336,9 +336,9 @@ final class GroupMember: @unchecked Sendable {
     }
 }
 
-/// Asks what a group has committed.
+/// Fetches a group's committed offsets.
 enum CommittedOffsets {
-    /// The offsets, -1 where there is none; `nil` when there was no answer.
+    /// The offsets, -1 where there is none; `nil` if there was no response.
     static func ask(
         _ client: KafkaClient,
         _ node: Int32,

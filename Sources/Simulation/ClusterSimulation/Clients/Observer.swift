@@ -3,7 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Watches one node: what it says that it leads, and how far its replicas are.
+/// Watches one node: the partitions that it claims to lead, and the progress of its replicas.
 final class Observer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let node: SimulatedNode

@@ -4,9 +4,10 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Commits rising offsets for a group without members, and asks for them again.
+/// Commits increasing offsets for a group without members, and fetches them again.
 ///
-/// A commit that is lost is seen only until the next one: it asks soon, and whoever coordinates then.
+/// A lost commit is visible only until the next one, so it fetches soon, from the current
+/// coordinator.
 final class OffsetCommitter: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let group: String
@@ -31,7 +32,8 @@ final class OffsetCommitter: @unchecked Sendable {
             await client.rest(upTo: pace)
             guard let node = await findCoordinator() else { continue }
             let isAcknowledged = await commit(node)
-            // What nobody has acknowledged is not missed, and the next commit would hide it.
+            // An unacknowledged commit is always checked, because the next commit would hide its
+            // outcome.
             if isAcknowledged && client.generator.chance(2, in: 3) { continue }
             await ask()
         }
@@ -62,7 +64,7 @@ final class OffsetCommitter: @unchecked Sendable {
         return true
     }
 
-    /// Until somebody has answered.
+    /// Fetches the committed offset, and retries until a coordinator responds.
     private func ask() async {
         while !world.areGroupsEnding {
             if let node = await findCoordinator(),

@@ -4,13 +4,13 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Who creates, deletes, moves and configures topics.
+/// A client that creates, deletes, moves and configures topics.
 final class Operator: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
 
     private let client: KafkaClient
     private static let mostPassing = 6
-    /// Topics of its own, which come and go.
+    /// The operator's own short-lived topics.
     private var passing: [(name: String, partitions: Int32)] = []
     private var lastNumber = 0
     private let pace: Int64
@@ -99,7 +99,7 @@ final class Operator: @unchecked Sendable {
 
     private func growOne() async {
         guard let topic = passing.popLast() else { return }
-        // Whether it has grown may stay unknown: it is deleted next.
+        // Whether the topic has grown may stay unknown, since it is deleted next.
         world.deletes(topic.name)
         let request = CreatePartitionsRequest(
             topic: topic.name,
@@ -115,7 +115,8 @@ final class Operator: @unchecked Sendable {
 
     private func reassignOne() async {
         let topic = world.topics[client.generator.below(world.topics.count)]
-        // A third replica on its way votes: of two that lost entries none then votes for the other.
+        // A third replica that is being added votes, so two replicas that lost entries would not
+        // vote for each other.
         guard !world.faults.losesNodeData || topic.replicas != 2 else { return }
         var ids = world.nodes.map(\.id)
         ids.shuffle(using: &client.generator)

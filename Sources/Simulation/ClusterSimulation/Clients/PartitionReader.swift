@@ -4,7 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Reads one partition on, wherever it is led.
+/// Reads one partition sequentially, following its leader.
 final class PartitionReader: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     enum Outcome {
@@ -17,7 +17,7 @@ final class PartitionReader: @unchecked Sendable {
     private let client: KafkaClient
     let readsCommitted: Bool
     private(set) var position: Int64
-    /// The highest that any node has reported to it.
+    /// The highest value that any node has reported to this reader.
     private(set) var highWatermark: Int64 = 0
 
     init(_ process: String, _ client: KafkaClient, of place: TopicPartition, from offset: Int64) {
@@ -149,7 +149,7 @@ final class PartitionReader: @unchecked Sendable {
         return .records(entries.count)
     }
 
-    /// What was deleted is passed over; a node that is behind is asked again later.
+    /// Skips deleted records; a node that is behind is asked again later.
     private func lookUpStart(at node: Int32) async {
         let request = Self.lookup(-2, in: place)
         guard let response = await client.ask(node, request, version: 5),

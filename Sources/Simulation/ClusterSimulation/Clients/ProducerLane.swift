@@ -5,10 +5,10 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// One producer's way to one partition.
+/// One producer's stream of batches to one partition.
 ///
-/// An idempotent one keeps at most five requests under way and sends again, in order, whatever was
-/// not acknowledged, for as long as it takes. One that is not never sends anything twice.
+/// An idempotent producer keeps at most five requests in flight, and resends unacknowledged batches
+/// in order until they succeed. Other producers never resend.
 final class ProducerLane: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private struct Batch {
@@ -17,10 +17,10 @@ final class ProducerLane: @unchecked Sendable {
         let baseSequence: Int32
     }
 
-    /// What an answer, or none, means for what was sent.
+    /// The meaning of a response, or of its absence, for the batch that was sent.
     private enum ProduceOutcome {
         case acknowledged(offset: Int64)
-        /// It is there, but where is not known any more.
+        /// The batch is stored, but its offset is no longer known.
         case known
         case retry
         case nothing
@@ -31,14 +31,15 @@ final class ProducerLane: @unchecked Sendable {
     let place: TopicPartition
     private let client: KafkaClient
     private let window: Int
-    /// Of a compacted partition; elsewhere each record has a key of its own.
+    /// Set for a compacted partition; elsewhere each record has its own key.
     private var keys: ChangelogKeys?
     private var nextSequence: Int32 = 0
     /// Batches not acknowledged, in the order of sending; of idempotent producers only.
     private var pending: [Batch] = []
     private var mustSendAgain = false
     private var inFlight = 0
-    /// Where what is in flight was sent: what follows must not overtake it elsewhere.
+    /// The connection with the requests in flight; later requests must not overtake them on another
+    /// one.
     private var way: (node: Int32, connection: WireConnection)?
     private var change: UnsafeContinuation<Void, Never>?
     private(set) var hasEnded = false
@@ -102,7 +103,7 @@ final class ProducerLane: @unchecked Sendable {
 
     // MARK: Sending
 
-    /// Looks for the leader's connection; another one than before only when nothing is in flight.
+    /// Finds the leader's connection; switches connections only while nothing is in flight.
     private func findWay() async {
         let leader = await client.leader(of: place)
         if let way, way.node == leader, !way.connection.isClosed { return }
@@ -156,7 +157,7 @@ final class ProducerLane: @unchecked Sendable {
         changed()
     }
 
-    /// What is not acknowledged, oldest first, one request after the other.
+    /// Resends the unacknowledged batches, oldest first, one request at a time.
     private func sendAgain() async {
         while let batch = pending.first {
             await findWay()
@@ -247,7 +248,7 @@ final class ProducerLane: @unchecked Sendable {
             .notEnoughReplicas, .notEnoughReplicasAfterAppend:
             return .retry
         case .unknownTopicOrPartition:
-            // A node that has not heard of the topic yet.
+            // The node does not know the topic yet.
             return .retry
         default:
             // Also OUT_OF_ORDER_SEQUENCE_NUMBER behind a refused batch: see `RefusedBatches`.

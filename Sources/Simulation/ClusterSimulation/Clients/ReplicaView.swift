@@ -3,11 +3,11 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// What a node's own replica of a partition holds, whoever leads it.
+/// Reads a node's own replica of a partition, whichever node leads it.
 enum ReplicaView {
-    /// Log start and high watermark; `nil` when there was no answer, or no replica.
+    /// The log start and the high watermark; `nil` without a response or a replica.
     ///
-    /// A trimmed replica responds only from its `own` start on, and reports the cluster's.
+    /// A trimmed replica responds only from its `own` start on, and reports the cluster's start.
     static func watermarks(
         _ client: KafkaClient,
         _ node: Int32,
@@ -28,7 +28,7 @@ enum ReplicaView {
         }
     }
 
-    /// Everything it holds.
+    /// All batches of the replica.
     static func batches(
         _ client: KafkaClient,
         _ node: Int32,

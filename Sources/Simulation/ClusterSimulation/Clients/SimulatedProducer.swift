@@ -3,14 +3,14 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// A producer of some partitions, which goes on through every failure.
+/// A producer to some partitions, which keeps going through every failure.
 final class SimulatedProducer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let name: String
     let client: KafkaClient
     let isIdempotent: Bool
     let acks: HistoryEvent.Acks
-    /// Nanoseconds between two batches of a lane, at most.
+    /// The maximum time between two batches of a lane, in nanoseconds.
     let pace: Int64
     let maxValueBytes: Int
     /// How long a node may wait for a commit.
@@ -47,7 +47,7 @@ final class SimulatedProducer: @unchecked Sendable {
         lanes = places.map { ProducerLane(self, to: $0, window: window) }
     }
 
-    /// But for what no majority is left to acknowledge.
+    /// Ignores the partitions that have no majority left to acknowledge records.
     var hasEnded: Bool {
         lanes.allSatisfy { $0.hasEnded || client.world.hasLostMajority($0.place) }
     }

@@ -17,12 +17,13 @@ import ServerDefaults
 import Simulator
 import WriteAheadLog
 
-/// One node's machine: its disk, and its life of now.
+/// One node's machine: its disk, and its current process.
 final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     enum State {
         case starting, up, stopping, down
-        /// Its data is gone, and the cluster does not take it back before an operator says so.
+        /// The node's data is gone, and the cluster does not accept it until an operator replaces
+        /// the disk.
         case lost
     }
 
@@ -33,7 +34,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     private(set) var platform: SimulatedPlatform?
     private(set) var node: Node?
     private(set) var state = State.down
-    /// Counts the lives of its process.
+    /// Counts the starts of the node's process.
     private(set) var incarnation = 0
     /// When its process was started last, in virtual time.
     private(set) var startedAt: Int64 = 0
@@ -44,9 +45,9 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     /// Why it did not start.
     private(set) var failure: String?
     private(set) var isWiped = false
-    /// It has a disk that is not its own, on which it must not start.
+    /// Whether the node has another node's or cluster's disk, on which it must not start.
     var isMisplaced = false
-    /// It has gone on from an old copy of its disk.
+    /// Whether the node has continued from an old copy of its disk.
     var isRolledBack = false
     /// How often it has found its disk to be an old copy.
     private(set) var selfRestarts = 0
@@ -54,8 +55,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     private(set) var isRemoved = false
     /// It serves again, with an empty disk in place of the one it lost.
     private(set) var isReplaced = false
-    /// The cluster was asked to give up its disk and has not refused: without an answer that may have
-    /// been done all the same.
+    /// The cluster was asked to replace the disk and has not refused; without a response it may
+    /// have done so.
     var mayBeReplaced = false
     /// `auto.replace.empty.disk`, from its next start on.
     var replacesEmptyDisk = false
@@ -63,18 +64,18 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     var onLogGone: (() -> Void)?
     /// The highest feature level it accepts from its next start on.
     var maxFeatureLevel = FeatureLevel.newest
-    /// The same of the process that was started last.
+    /// The ``maxFeatureLevel`` of the process that was started last.
     private(set) var runningLevel = FeatureLevel.newest
     /// The mistake in its settings from its next start on.
     var unequalSettings: UnequalSettings?
-    /// The same of the settings by which it deletes.
+    /// The mistakes in the node's retention settings from its next start on.
     var wrongSettings: [WrongSetting] = []
     /// Milliseconds by which the machine's wall clock is ahead, in this process and the next ones.
     var clockError: Int64 = 0 {
         didSet { platform?.wallOffsetMilliseconds += clockError - oldValue }
     }
     private var pastClock = ClockError()
-    /// Told what happens to it.
+    /// Receives a description of each event of the node.
     var narrate: (String) -> Void = { _ in }
 
     init(
@@ -104,12 +105,13 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     var address: SocketAddress { settings.broker.listen }
     var isUp: Bool { state == .up }
     var isRunning: Bool { platform?.isOn == true }
-    /// It is this node's code that runs now.
+    /// Whether this node's code is currently executing.
     var isInTurn: Bool { platform?.loops.contains(where: \.isCurrent) == true }
 
-    /// The worst that jumps and drift have done to its wall clock, in any of its processes.
+    /// The largest error that jumps and drift have caused in the wall clock, in any of the node's
+    /// processes.
     ///
-    /// It leaves out the ``clockError``: only one node has that, so it must explain nothing.
+    /// It leaves out the ``clockError``: only one node has that, so it must not excuse anything.
     var worstClock: ClockError {
         var worst = pastClock
         let now = simulation.clock.wallMilliseconds + clockError
@@ -123,7 +125,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         if let platform { change(platform) }
     }
 
-    /// Takes back the jumps of its wall clock, as a time server does.
+    /// Reverts the jumps of the wall clock, as a time server does.
     func correctClock() { changeClock { $0.wallOffsetMilliseconds = clockError } }
 
     func start() {
@@ -197,7 +199,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         }
     }
 
-    /// After the turn of its process that is running now.
+    /// Ends the process after its current turn.
     private func endSoon(_ how: String, then next: @escaping () -> Void = {}) {
         let lifetime = incarnation
         simulation.after(0) { [self] in
@@ -207,7 +209,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         }
     }
 
-    /// As an operator would stop it.
+    /// Stops the node cleanly, as an operator would.
     func stop() {
         guard state == .up, let node, let platform else { return }
         state = .stopping
@@ -220,7 +222,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         }
     }
 
-    /// The process ends here and now; the machine goes on.
+    /// Ends the process immediately; the machine keeps running.
     func kill() { end("killed") }
 
     func cutPower() {
@@ -235,7 +237,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         disk.replace()
     }
 
-    /// The cluster takes it with the empty disk.
+    /// The cluster has accepted the node with its empty disk.
     func beReplaced() {
         precondition(state == .lost, "node \(id) is replaced and \(state)")
         (isWiped, isReplaced, state) = (false, true, .down)
@@ -266,11 +268,11 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         }
     }
 
-    /// What this node knows of the cluster.
+    /// This node's view of the cluster's metadata.
     var image: MetadataImage { node?.admin.image ?? MetadataImage() }
 }
 
-/// What the nodes of a run are like, drawn from its seed.
+/// The configuration of a run's nodes, drawn from its seed.
 struct ClusterShape {
     var sectorBytes = 512
     var walFileBytes = 256 << 10
@@ -282,7 +284,7 @@ struct ClusterShape {
     var groupSessionMilliseconds: Int64 = 2_000
     var memoryBytes = 32 << 20
     var raft = RaftConfig()
-    /// `nil` for the usual.
+    /// `nil` for the default.
     var keepAlive: Int64?
     /// Topics without a retention of their own keep less on some nodes than on others.
     var keepsLittle: [Bool] = [false, false, false]
@@ -300,9 +302,10 @@ struct ClusterShape {
     var shareWaitingRecords: Int?
     /// `undo.retention.ms`; `nil` for the default, which outlasts the run.
     var undoRetention: Int64?
-    /// Counts the clusters of a run; a restore begins the second, or it is a link's target.
+    /// The number of the cluster within its run; the second is a restored cluster or a link's
+    /// target.
     var incarnation: UInt32 = 1
-    /// What the names of its hosts begin with, in a run with a link.
+    /// The prefix of the cluster's host names, in a run with a link.
     var site: String?
     var linkSyncMilliseconds: Int64?
     /// The bucket of a link's source that is to be restored; it has no faults.
@@ -319,9 +322,9 @@ struct ClusterShape {
         return incarnation == 1 ? "node\(id)" : "restored\(id)"
     }
 
-    /// What the seed makes of it.
+    /// Draws a shape from the seed.
     ///
-    /// In a long run the nodes' beats are slower: most of the time they are all that happens.
+    /// A long run has slower heartbeats, because most of the time they are the only events.
     static func draw(
         _ generator: inout ClusterGenerator,
         for plan: ClusterPlan

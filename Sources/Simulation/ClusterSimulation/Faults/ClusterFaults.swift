@@ -1,12 +1,12 @@
 import Platform
 
-/// Kinds of trouble a run may have.
+/// The kinds of faults that a run may have.
 package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package let rawValue: Int
 
     package init(rawValue: Int) { self.rawValue = rawValue }
 
-    /// Ways between hosts that become slow.
+    /// Network routes with added latency.
     package static let clogs = ClusterFaults(rawValue: 1 << 0)
     /// Connections that break, in the middle of a frame.
     package static let resets = ClusterFaults(rawValue: 1 << 1)
@@ -14,7 +14,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let partitions = ClusterFaults(rawValue: 1 << 2)
     /// Hosts of which one reaches the other, but not back.
     package static let oneWay = ClusterFaults(rawValue: 1 << 3)
-    /// Processes that stand still for a while.
+    /// Processes that are paused for a while.
     package static let pauses = ClusterFaults(rawValue: 1 << 4)
     /// Processes that end at any moment.
     package static let kills = ClusterFaults(rawValue: 1 << 5)
@@ -26,7 +26,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let restarts = ClusterFaults(rawValue: 1 << 8)
     /// An fdatasync that fails.
     package static let syncErrors = ClusterFaults(rawValue: 1 << 9)
-    /// A disk without room, for a while.
+    /// A disk without free space, for a while.
     package static let fullDisks = ClusterFaults(rawValue: 1 << 10)
     /// A part of the log of a node that is down: flipped, lost, or written to another place.
     package static let damage = ClusterFaults(rawValue: 1 << 11)
@@ -34,15 +34,15 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let wipes = ClusterFaults(rawValue: 1 << 12)
     /// A node that starts empty and replaces its disk by itself; implies `wipes`.
     package static let emptyDisks = ClusterFaults(rawValue: 1 << 48)
-    /// Of two replicas, one is wiped and the other damaged; only where it is named.
+    /// Of two replicas, one is wiped and the other damaged; only if requested by name.
     package static let damagedSurvivors = ClusterFaults(rawValue: 1 << 49)
     /// Wall clocks that jump.
     package static let clocks = ClusterFaults(rawValue: 1 << 13)
-    /// Trouble just when something rare happens: a vote, an election won, a snapshot taken over.
+    /// Faults timed to rare events: a vote, an election won, a snapshot installed.
     package static let targeted = ClusterFaults(rawValue: 1 << 14)
-    /// Ways between hosts on which some of what is sent has to be sent again.
+    /// Network routes that lose packets, which must be retransmitted.
     package static let losses = ClusterFaults(rawValue: 1 << 15)
-    /// Ways between hosts with little bandwidth.
+    /// Network routes with little bandwidth.
     package static let slowLinks = ClusterFaults(rawValue: 1 << 46)
     /// Clocks that run fast or slow.
     package static let drift = ClusterFaults(rawValue: 1 << 16)
@@ -59,11 +59,11 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     static let wrongNode: ClusterFaults = [.wrongSettings, .wrongClock]
     /// Segments that are flipped, cut or deleted.
     package static let segmentDamage = ClusterFaults(rawValue: 1 << 19)
-    /// The same of offset and time indexes.
+    /// Offset and time indexes that are flipped, cut or deleted.
     package static let indexDamage = ClusterFaults(rawValue: 1 << 20)
-    /// The same of checkpoints and `partition.metadata`.
+    /// Checkpoints and `partition.metadata` files that are flipped, cut or deleted.
     package static let checkpointDamage = ClusterFaults(rawValue: 1 << 21)
-    /// The same of a node's newest WAL file.
+    /// A node's newest WAL file that is flipped, cut or deleted.
     package static let newestWAL = ClusterFaults(rawValue: 1 << 22)
     /// Nodes that end in the middle of writing the files of partitions.
     package static let tornFlushes = ClusterFaults(rawValue: 1 << 23)
@@ -100,20 +100,20 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let rehearsals = ClusterFaults(rawValue: 1 << 40)
     /// Nodes that end or flush while a segment holds batches that were written directly.
     package static let interruptedWrites = ClusterFaults(rawValue: 1 << 29)
-    /// One more node that joins and is removed, again and again; only where it is named.
+    /// An extra node that repeatedly joins and is removed; only if requested by name.
     package static let membership = ClusterFaults(rawValue: 1 << 30)
 
-    /// Those that need an object store.
+    /// The faults that need an object store.
     package static let ofStore: ClusterFaults = [
         .slowStore, .flakyStore, .storeOutages, .objectDamage, .lostObjects, .restores,
         .wrongBucket, .clonedClusters, .rehearsals,
     ]
-    /// Those that a run of two linked clusters may have.
+    /// The faults that a run of two linked clusters may have.
     package static let ofLink: ClusterFaults = [
         .clogs, .slowLinks, .losses, .resets, .partitions, .oneWay, .pauses, .kills, .restarts,
         .powerCuts, .blackouts, .fullDisks, .tornFlushes, .clocks, .drift, .targeted,
     ]
-    /// Those that destroy a copy, and so need other nodes.
+    /// The faults that destroy a copy, and so need other nodes.
     static let needingPeers: ClusterFaults = [
         .damage, .newestWAL, .wipes, .segmentDamage, .checkpointDamage, .readErrors, .emptyDisks,
         .damagedSurvivors,
@@ -174,7 +174,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         return Self.names.filter { contains($0.fault) }.map(\.name).joined(separator: ",")
     }
 
-    /// With `wipes` where a kind of it is named.
+    /// Adds `wipes` if a fault that implies it is present.
     var withImplied: ClusterFaults {
         isDisjoint(with: [.emptyDisks, .damagedSurvivors]) ? self : union(.wipes)
     }
@@ -185,10 +185,10 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     /// Whether a node may lose data of all its partitions at once.
     var losesNodeData: Bool { damagesWAL || !isDisjoint(with: [.wipes, .oldDisks]) }
 
-    /// Those that are in force, in the order of their names' table.
+    /// The contained faults, in the order of the table of names.
     package var list: [ClusterFaults] { Self.names.map(\.fault).filter(contains) }
 
-    /// A mix of its own for each seed: from a sixth of the kinds to all of them, but for the store's.
+    /// Draws a mix per seed: from a sixth of the kinds to all of them, except the object store's.
     static func draw(_ generator: inout ClusterGenerator) -> ClusterFaults {
         let share = 1 + generator.below(6)
         var drawn: ClusterFaults = []

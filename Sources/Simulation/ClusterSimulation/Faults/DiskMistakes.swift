@@ -20,7 +20,7 @@ final class DiskMistakes {
     private unowned let injector: FaultInjector
     private var generator: ClusterGenerator
     private var state = State.idle
-    /// Of a cluster that ran on the same hosts, with the same settings.
+    /// The disks of an earlier cluster that ran on the same hosts, with the same settings.
     private var earlierDisks: [SimulatedFileSystem] = []
 
     init(_ world: ClusterWorld, _ injector: FaultInjector) {
@@ -105,7 +105,7 @@ final class DiskMistakes {
         on node: SimulatedNode,
         _ mistake: ClusterFaults
     ) {
-        // An empty volume is no wrong one: the node is refilled.
+        // An empty volume does not count as a wrong one, because the node is refilled.
         let isTopicsOnly =
             generator.chance(1, in: 3)
             && (try? DataDirectory.holdsAnything(Self.topicsPath, disk.copy())) == true
@@ -127,7 +127,8 @@ final class DiskMistakes {
         for node in restarted { node.start() }
     }
 
-    /// A copy that no peer can tell from the original is beyond what the cluster promises.
+    /// Waits until peers have seen a later state, since the cluster cannot detect a copy that
+    /// equals their view.
     private func rollBack() {
         guard case .aging(let copy) = state else { return }
         let node = world.victim

@@ -10,17 +10,17 @@ import ShareDelivery
 import Simulator
 import WriteAheadLog
 
-/// Makes trouble, and ends it after a while.
+/// Injects faults, and ends each after a while.
 final class FaultInjector {
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
     private let faults: [ClusterFaults]
-    /// How long it is quiet between two troubles, at most.
+    /// The maximum time between two faults.
     private let pace: Int64
     private var isOn = true
     private var hasDamaged = false
     private(set) var counts: [(name: String, count: Int)]
-    /// Nodes of which it was said that they do not start.
+    /// The nodes whose failure to start has been reported.
     private var complaints: Set<Int32> = []
     private lazy var targeted = TargetedFaults(world) { [unowned self] in self.narrate($0) }
     private lazy var upgrades = Upgrades(world) { [unowned self] in self.narrate($0) }
@@ -29,7 +29,7 @@ final class FaultInjector {
         self.narrate($0)
     }
     private(set) lazy var diskMistakes = DiskMistakes(world, self)
-    /// Nodes whose disk could not be written or read, and the life that met it.
+    /// The nodes whose disk could not be written or read, with the incarnation that saw the error.
     private var failed: [Int32: Int] = [:]
 
     init(_ world: ClusterWorld) {
@@ -44,13 +44,13 @@ final class FaultInjector {
     private var network: SimulatedNetwork { simulation.network }
     private var hosts: [String] { world.reachableNodes.map(\.host) + ["clients"] }
 
-    // MARK: The course of things
+    // MARK: Scheduling
 
     func begin() {
         watchNodes()
         if !faults.isEmpty { planNext() }
         diskMistakes.begin()
-        // The acts of a run are to meet the wrong node, however few other faults it has.
+        // A run's undo acts should coincide with the wrong node, however few other faults it has.
         for fault in world.faults.intersection(.wrongNode).list where world.plan.hasUndo == true {
             after(draw(0, .seconds(2))) { [self] in make(fault) }
         }
@@ -74,7 +74,7 @@ final class FaultInjector {
         .walDamageReadOn,
     ]
 
-    /// A node has come by a mark.
+    /// A node has reached a coverage mark.
     func met(_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) {
         if let caching = world.caching, let node = world.reachableNodes.first(where: \.isInTurn) {
             caching.met(mark, at: node, group: a, b)
@@ -128,7 +128,7 @@ final class FaultInjector {
 
     /// A node that did not start must have had a reason.
     private func check(_ node: SimulatedNode) {
-        // One that cannot write asks the others to start again, too.
+        // A node that cannot write may also make the other nodes start again.
         guard world.faults.isDisjoint(with: [.fullDisks, .syncErrors, .readErrors]),
             !world.faults.damagesWAL, world.origin == nil || !world.faults.contains(.objectDamage),
             !node.isMisplaced, let failure = node.failure, complaints.insert(node.id).inserted
@@ -147,7 +147,7 @@ final class FaultInjector {
 
     private var someNode: SimulatedNode { world.nodes[generator.below(world.nodes.count)] }
 
-    /// The one that leads the metadata has most to lose.
+    /// Favors the metadata leader, whose failure has the most effect.
     private var someNodeOrLeader: SimulatedNode {
         guard generator.chance(1, in: 3) else { return someNode }
         return world.nodes.first { $0.id == world.controller } ?? someNode
@@ -242,7 +242,7 @@ final class FaultInjector {
         }
     }
 
-    /// What a long partition leaves: connections that go on, or that were given up.
+    /// Heals a partition; the connections across it either continue or are reset.
     private func heal(_ a: String, _ b: String) {
         if generator.chance(1, in: 3) { network.reset(a, b) }
         network.heal(a, b)
@@ -256,7 +256,7 @@ final class FaultInjector {
         if tearsCommits(of: node, by: fault) { return }
         switch fault {
         case .pauses:
-            // At times for longer than the others leave their connections open.
+            // Sometimes for longer than the other nodes keep their connections open.
             let long = draw(.milliseconds(50), .seconds(generator.chance(1, in: 3) ? 12 : 4))
             guard node.isRunning else { return }
             narrate("node \(node.id) stands still for \(long / 1_000_000) ms")
@@ -265,7 +265,8 @@ final class FaultInjector {
             guard node.isRunning else { return }
             narrate("node \(node.id) is killed")
             node.kill()
-            // Whoever watches the process may be quick: it comes back into the same election.
+            // A supervisor may restart the process quickly enough for it to take part in the same
+            // election.
             if generator.chance(1, in: 3) {
                 after(draw(.milliseconds(1), .milliseconds(100))) {
                     if node.state == .down { node.start() }
@@ -331,7 +332,7 @@ final class FaultInjector {
         let node = someNode
         switch fault {
         case .syncErrors:
-            // One disk; or a fault that all of them have in common.
+            // The fault hits one disk, or all disks at once.
             for node in generator.chance(1, in: 4) ? world.nodes : [node] { failSync(node) }
         case .fullDisks:
             guard node.isUp, node.disk.capacity == .max else { return }
@@ -357,7 +358,8 @@ final class FaultInjector {
             hasDamaged = true
             narrate("node \(node.id)'s disk is wiped")
             node.wipe()
-            // The cluster must not take it back by itself: what it had promised is gone.
+            // The cluster must not readmit the node by itself, because its votes and
+            // acknowledgements are gone.
             after(draw(.milliseconds(100), .seconds(5))) { if node.state == .lost { node.start() } }
             if !generator.chance(1, in: 4) {
                 after(draw(.seconds(1), .seconds(20))) { [self] in replace(node) }
@@ -427,7 +429,7 @@ final class FaultInjector {
         }
         after(draw(.milliseconds(200), .seconds(6))) { [self] in
             disk.failure = nil
-            // Replicas that met it stay offline until they are started again.
+            // Replicas that hit the error stay offline until the node restarts.
             guard mustRestart(node) else { return }
             narrate("node \(node.id) is killed for what it could not read")
             node.kill()
@@ -451,8 +453,8 @@ final class FaultInjector {
             guard bytes.count > 16_384 else { return }
             Self.damage(&bytes, &generator)
         }
-        // Just after files were given back, one lost write can be all of the log. The node is
-        // right to refuse then, and only then; the operator does what it says.
+        // Just after files were recycled, one lost write can be the whole log. Only then is the
+        // node right to refuse to start, and the operator follows its message.
         guard hadMetadata, !node.logHasMetadata, world.nodes.count > 2 else { return }
         node.onLogGone = { [unowned self, unowned node] in wipeAndReplace(node) }
     }
@@ -517,12 +519,13 @@ final class FaultInjector {
 
     // MARK: The end
 
-    /// Whether its disk has failed it in this life.
+    /// Whether the node's current process saw a disk failure, or runs below the newest feature
+    /// level.
     func mustRestart(_ node: SimulatedNode) -> Bool {
         node.isRunning && (failed[node.id] == node.incarnation || node.runningLevel < .newest)
     }
 
-    /// Everything works again from now on.
+    /// Ends all faults.
     func heal() {
         isOn = false
         world.isHealed = true
@@ -551,7 +554,7 @@ final class FaultInjector {
     }
 }
 
-/// Carries what belongs to the simulation's one thread into closures that may run anywhere.
+/// Passes a value of the simulation's single thread into `Sendable` closures.
 private struct Handed<Value>: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let value: Value

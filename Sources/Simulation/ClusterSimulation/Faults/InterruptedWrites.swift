@@ -4,10 +4,10 @@ import Platform
 import RaftRuntime
 import Simulator
 
-/// Ends nodes at the moments at which a segment holds more than its checkpoint says.
+/// Ends nodes at moments when a segment holds more than its checkpoint says.
 ///
 /// Uncommitted batches stay in a segment only on a leader that has lost its followers, and are
-/// replaced within milliseconds of its return. Faults at drawn times seldom meet either.
+/// replaced within milliseconds of its return. Faults at random times seldom hit either moment.
 final class InterruptedWrites {
     enum Scenario: CaseIterable {
         /// A node, or every node, ends around the WAL's write of a reference.
@@ -25,7 +25,7 @@ final class InterruptedWrites {
     private enum State {
         case idle
         case awaitingWrite(Scenario)
-        /// `hasTail`: it has written directly since.
+        /// `hasTail`: the node has written directly since it was cut off.
         case cutOff(Scenario, SimulatedNode, group: UInt64, hasTail: Bool)
         case returned(Scenario, SimulatedNode, group: UInt64)
     }
@@ -58,7 +58,7 @@ final class InterruptedWrites {
         }
     }
 
-    /// The node whose turn it is has reached a mark.
+    /// The currently executing node has reached a coverage mark.
     func met(_ mark: CoverageMark, at node: SimulatedNode, group: UInt64) {
         switch (state, mark) {
         case (.awaitingWrite(.duringWrite), .directWritten),
@@ -95,7 +95,7 @@ final class InterruptedWrites {
         }
     }
 
-    /// Up to so many microseconds, of which one is drawn first.
+    /// A random delay, up to a bound in microseconds that is drawn from `most`.
     private func drawDelay(upTo most: [Int]) -> Int64 {
         .microseconds(Int64(generator.below(1 + most[generator.below(most.count)])))
     }

@@ -18,9 +18,9 @@ import WriteAheadLog
 import WriteCaching
 #endif
 
-/// Mistakes that can be made on purpose, to see that they are found.
+/// Bugs that can be planted on purpose, to show that the simulation finds them.
 ///
-/// But for the disk's they exist only in builds with `CHRONIK_PLANT`.
+/// Except for the disk's bug, they exist only in builds with `CHRONIK_PLANT`.
 package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case lyingSync = "lying-sync"
     case logNotSynced = "log-not-synced"
@@ -158,7 +158,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case wrongClockExpires = "wrong-clock-expires"
     case compactionBeforeCopy = "compaction-before-copy"
 
-    /// Whether this build has it.
+    /// Whether this build can plant the bug.
     package var isAvailable: Bool {
         #if CHRONIK_PLANT
         true
@@ -167,7 +167,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         #endif
     }
 
-    /// Makes the nodes make the mistake; `nil` lets them make none.
+    /// Plants the bug in all nodes; `nil` plants none.
     static func plant(_ bug: PlantedClusterBug?) {
         #if CHRONIK_PLANT
         PlantedFault.inForce = bug?.fault

@@ -12,14 +12,14 @@ import Simulator
 import WriteAheadLog
 import WriteCaching
 
-/// Strikes just when something happens that is over in a moment.
+/// Injects faults at the moment of a short-lived event.
 ///
-/// Trouble that comes at any time seldom meets the few hundred microseconds in which a vote is given,
-/// an election won or a snapshot taken over. Here the code's own marks say that it is time. While the
-/// seed has it so, one blow after the other falls, each undoing the last one's cuts: of three nodes
-/// the one that was left behind meets the one that forgot.
+/// A fault at a random time seldom hits the few hundred microseconds in which a vote is granted, an
+/// election is won or a snapshot is installed. So the code's coverage marks trigger these faults.
+/// They come in a series whose length the seed draws, and each heals the previous one's partitions.
+/// Among three nodes, that pairs a node that lags with a node that has lost state.
 final class TargetedFaults {
-    /// What may be met.
+    /// The marks that may trigger a fault.
     private static let moments: [CoverageMark] = [
         .electionWon, .voteGranted, .logTruncated, .snapshotInstalled, .snapshotSent,
         .walFileRecycled, .segmentRolled, .retentionDropped, .recordsDeleted, .coordinatorLoaded,
@@ -28,47 +28,47 @@ final class TargetedFaults {
         .transactionFenced, .transactionResumed, .directWritten, .writtenAheadCut,
         .writtenAheadAdopted, .referenceRecovered, .segmentFileReused, .adoptedBesideWrite,
     ]
-    /// The same in a run with an object store.
+    /// The trigger marks of a run with an object store.
     private static let storeMoments: [CoverageMark] = [
         .uploadCommitted, .uploadPacked, .localSegmentDropped, .remoteRetentionApplied,
         .generationUploaded, .commitMarkersHeld, .cutCaptured, .recoveryPointWritten,
         .recoveryPointDeleted,
     ]
-    /// The same in a run with share groups.
+    /// The trigger marks of a run with share groups.
     private static let shareMoments: [CoverageMark] = [
         .shareUpdatesProposed, .shareRangesResumed, .shareLockExpired, .deadLettersWritten,
         .retentionBoundReached,
     ]
-    /// The same in a run with the schema registry.
+    /// The trigger marks of a run with the schema registry.
     private static let registryMoments: [CoverageMark] = [.schemasAppended, .schemasAppendOutdated]
-    /// The same in a run with cached topics.
+    /// The trigger marks of a run with cached topics.
     private static let cachingMoments: [CoverageMark] = [
         .entriesCached, .cacheAbstention, .abstentionEnded, .cacheLoss,
     ]
-    /// The same while a cluster is restored.
+    /// The trigger marks while a cluster is restored.
     private static let restoreMoments: [CoverageMark] = [
         .restoreClaimed, .prefixClaimed, .partitionRestored, .restoredTransactionAborted,
         .offsetsRestored,
     ]
-    /// The same in a run with a link.
+    /// The trigger marks of a run with a link.
     private static let linkMoments: [CoverageMark] = [
         .mirrorStartFollowed, .mirrorGrown, .drainFinished, .mirrorPromotionProposed,
         .partitionsPromoted, .mirrorRejoined,
     ]
-    /// Those at which it is decided who leads.
+    /// How many of the first `moments` are about elections.
     private static let elections = 2
 
     private unowned let world: ClusterWorld
     private var generator: ClusterGenerator
     private let narrate: (String) -> Void
     private var watched: Set<CoverageMark> = []
-    /// One of so many moments is struck.
+    /// One in this many watched marks triggers a fault.
     private var rarity = 1
-    /// Blows that are left.
+    /// The number of faults that remain in the series.
     private var left = 0
-    /// After a blow nothing is met before this time.
+    /// After a fault, no mark triggers another before this time.
     private var restsUntil: Int64 = 0
-    /// Nodes that a blow has cut off.
+    /// The nodes that a fault has cut off.
     private var alone: Set<String> = []
 
     init(_ world: ClusterWorld, narrate: @escaping (String) -> Void) {
@@ -79,7 +79,7 @@ final class TargetedFaults {
 
     private var simulation: Simulation { world.simulation }
 
-    /// Watches for a few moments of the kinds it draws.
+    /// Draws a few kinds of marks, and starts watching for them.
     func begin() {
         let isElection = generator.chance(1, in: 2)
         var kinds = isElection ? Array(Self.moments.prefix(Self.elections)) : Self.moments
@@ -93,7 +93,7 @@ final class TargetedFaults {
         left = 1 + generator.below(6)
         rarity = [1, 1, 4][generator.below(3)]
         guard isElection, generator.chance(2, in: 3) else { return }
-        // What it led is led by another next.
+        // Cutting off a node causes elections in the groups that it led.
         let leader = world.nodes.first { $0.id == world.controller && generator.chance(1, in: 2) }
         let node = leader ?? world.nodes[generator.below(world.nodes.count)]
         if node.isRunning { changePlaces(node) }
@@ -105,7 +105,7 @@ final class TargetedFaults {
         (left, rarity) = (1 + generator.below(3), 1 + generator.below(2))
     }
 
-    /// The same of the steps of a cut-over.
+    /// Like ``beginRestore()``, for the steps of a cut-over.
     func beginLink() {
         watched = Set(Self.linkMoments.shuffled(using: &generator).prefix(3))
         (left, rarity) = (1 + generator.below(3), 1)
@@ -116,7 +116,7 @@ final class TargetedFaults {
         for host in alone.sorted() { rejoin(host) }
     }
 
-    /// The node whose turn it is has come by a mark.
+    /// The currently executing node has reached a coverage mark.
     func met(_ mark: CoverageMark, at node: SimulatedNode) {
         let now = simulation.clock.monotonicNanoseconds
         guard left > 0, watched.contains(mark), now >= restsUntil, generator.chance(1, in: rarity)
@@ -133,7 +133,7 @@ final class TargetedFaults {
         }
     }
 
-    /// Up to so many microseconds, of which one is drawn first.
+    /// A random delay, up to a bound in microseconds that is drawn from `most`.
     private static func draw(_ generator: inout ClusterGenerator, _ most: [Int]) -> Int64 {
         .microseconds(Int64(generator.below(1 + most[generator.below(most.count)])))
     }
@@ -145,7 +145,7 @@ final class TargetedFaults {
         case 2: pause(node)
         case 3..<6: changePlaces(node)
         default:
-            // Who is cut off takes with it what only it and those that forget have seen.
+            // The isolated node holds entries that only it and the restarting nodes have seen.
             changePlaces(node)
             for other in world.nodes where other.id != node.id && generator.chance(1, in: 2) {
                 restart(other)
@@ -153,7 +153,7 @@ final class TargetedFaults {
         }
     }
 
-    /// Down, and back before anybody has missed it.
+    /// Crashes a node, and restarts it before its peers notice.
     private func restart(_ node: SimulatedNode) {
         guard node.isRunning else { return }
         if generator.chance(1, in: 2) { node.cutPower() } else { node.kill() }
@@ -168,9 +168,10 @@ final class TargetedFaults {
         node.platform?.pause(for: long)
     }
 
-    // MARK: Places
+    // MARK: Isolation
 
-    /// The node reaches no other, though clients reach it; and whoever was cut off before is back.
+    /// Cuts the node off from its peers but not from clients, and reconnects the nodes that were
+    /// cut off before.
     private func changePlaces(_ node: SimulatedNode) {
         for host in alone.sorted() where host != node.host { rejoin(host) }
         narrate("\(node.host) is cut off from the other nodes")

@@ -2,7 +2,7 @@ import Simulator
 
 /// Ends a node while several of its WAL batches are written and not synced.
 ///
-/// That lasts for microseconds, so a fault that comes at a drawn time seldom meets it.
+/// That lasts for microseconds, so a fault at a random time seldom hits it.
 enum TornCommits {
     /// Arms the node's disk; it is disarmed when it strikes, or by clearing its `failure`.
     static func arm(_ node: SimulatedNode, losesPower: Bool, narrate: @escaping (String) -> Void) {

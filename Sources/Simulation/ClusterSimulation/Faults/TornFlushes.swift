@@ -3,7 +3,7 @@ import Simulator
 
 /// Ends a node between two file operations of a flush, a cleaning or a repair.
 ///
-/// A worker's job is a single event, so a fault that comes at a drawn time never meets its middle.
+/// A worker's job is a single event, so a fault at a random time never interrupts it.
 enum TornFlushes {
     private static let root = "/data/topics"
 

@@ -19,7 +19,7 @@ final class Upgrades {
         generator = world.simulation.makeGenerator()
     }
 
-    /// That of the release from which a run upgrades; consecutive seeds take turns.
+    /// The level of the release from which a run upgrades; consecutive seeds take turns.
     static func firstLevel(of plan: ClusterPlan) -> FeatureLevel {
         let levels: [FeatureLevel] = [.level3, .initial, .level2]
         return levels[Int(plan.seed % UInt64(levels.count))]
@@ -42,7 +42,7 @@ final class Upgrades {
         }
     }
 
-    /// Upgrades some nodes, at different times, and now and then takes one back.
+    /// Upgrades some nodes, at different times, and occasionally rolls one back.
     func begin() {
         for node in world.nodes where generator.chance(2, in: 3) {
             let level = generator.chance(1, in: 5) ? Self.firstLevel(of: world.plan) : .newest

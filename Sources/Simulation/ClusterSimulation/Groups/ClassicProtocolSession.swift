@@ -113,7 +113,7 @@ struct ClassicProtocolSession: MemberSession {
             return member.report("got an assignment that cannot be decoded")
         }
         guard member.owned.isSubset(of: assigned) else {
-            // The next join tells the group that these partitions are free.
+            // The next join reports to the group that these partitions are free.
             await member.client.pause(upTo: .milliseconds(300))
             return member.revoke(member.owned.subtracting(assigned))
         }

@@ -89,13 +89,13 @@ final class GroupWorkload: @unchecked Sendable {
     /// Until when a member is safe from removal if `node` accepts a heartbeat that is sent now.
     ///
     /// A later coordinator starts a full session, and clocks run at most 10 % fast. The result is
-    /// `nil` for a deposed coordinator: it may answer while its successor expires the member.
+    /// `nil` for a deposed coordinator, which may respond while its successor expires the member.
     func leaseEnd(grantedBy node: Int32) -> Int64? {
         let index = OffsetsPartitioner.partition(of: name, count: world.shape.offsetsPartitions)
         let image = world.nodes.first { $0.id == node }?.image
         let offsets = image?.topic(InternalTopic.consumerOffsets.rawValue)
         guard let partition = offsets?.partitions[Int(index)],
-            // A sole voter holds no election that the world would hear of.
+            // A sole voter holds no election, so the world records no leader for it.
             world.nodes.count == 1 || world.newestLeader(of: partition.groupID) == node
         else { return nil }
         return now + sessionTimeout * 8 / 10

@@ -5,7 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// One life of a consumer process in one group protocol.
+/// One incarnation of a consumer process in one group protocol.
 protocol MemberSession {
     var memberID: String { get }
     /// The member epoch or generation; `nil` until the member has joined.

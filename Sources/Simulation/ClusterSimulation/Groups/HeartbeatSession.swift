@@ -19,7 +19,7 @@ protocol HeartbeatMessages {
 
     /// A heartbeat with its ids and its epoch, and nothing else.
     func bare(memberID: String, epoch: Int32) -> Request
-    /// Adds all that the member can say of itself.
+    /// Adds all of the member's other fields.
     func completed(_ bare: Request) -> Request
     /// Adds only what has changed between two complete heartbeats.
     func changes(from old: Request, to new: Request, in bare: Request) -> Request
@@ -37,7 +37,7 @@ struct HeartbeatSession<Messages: HeartbeatMessages>: MemberSession {
         case oneBehind
         /// Several were lost, and the coordinator may fence the member.
         case severalBehind
-        /// Until the next join: a request may arrive late, or a deposed coordinator has answered.
+        /// Until the next join: a request may arrive late, or a deposed coordinator has responded.
         case unreliable
 
         mutating func loseResponse() {

@@ -26,7 +26,7 @@ struct StreamsHeartbeats: HeartbeatMessages {
 
     private let member: GroupWorkloadMember
     private let process: String
-    /// It starts and stops them as soon as it is told to.
+    /// The member starts and stops standbys as soon as a response assigns or revokes them.
     private var standbys: Set<TopicPartition> = []
     /// The last response had no tasks, which says that the member had confirmed all of them.
     private var wasSettled = false

@@ -5,7 +5,7 @@ import KafkaProtocol
 import Platform
 import Simulator
 
-/// What one cluster holds while no client works.
+/// The content of one cluster while no client is active.
 struct SiteContent: Sendable {
     var replicas: [TopicPartition: [SiteReader.Replica]] = [:]
     var positions: [SavedState.GroupOffset] = []
@@ -48,7 +48,7 @@ struct CutOverAudit {
     let source: SiteContent
     /// What the source held before a setback.
     var lostSource: SiteContent?
-    /// Before its own clients began.
+    /// The target's content before its own clients began.
     let target: SiteContent
     let topics: [PromotedTopic]
 
@@ -223,7 +223,7 @@ struct CutOverAudit {
     }
 
     func ending(_ history: [HistoryEvent], with content: SiteContent) -> [HistoryEvent] {
-        // A mirror's tombstones may have aged on the source, so no delay is promised.
+        // A mirror's tombstones may have aged on the source, so no delay is guaranteed.
         let delays = HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)
         let compacted = plan.firstTopics.filter(plan.isCompacted)
             .map { HistoryEvent.What.compacted(topic: $0, delays) }

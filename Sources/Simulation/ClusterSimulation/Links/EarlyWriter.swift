@@ -19,7 +19,7 @@ final class EarlyWriter: @unchecked Sendable {
 
     private let link: LinkOperator
     private let reader: SiteReader
-    /// Those that it may have written itself.
+    /// The sequences that this writer may have written itself.
     private var used: Set<Sequence> = []
     private var nextID = 0
     private(set) var accepted: [(place: TopicPartition, offset: Int64)] = []

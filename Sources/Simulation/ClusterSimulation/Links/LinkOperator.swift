@@ -23,7 +23,7 @@ final class LinkOperator: @unchecked Sendable {
     private(set) var released: Set<String> = []
     /// By topic, the first reason that was seen.
     private(set) var failures: [String: String] = [:]
-    /// The ids of the differences that a cut-over was told of, and that waiting would not end.
+    /// The ids of the differences that a cut-over reported, and that waiting would not resolve.
     private(set) var listed: Set<String> = []
     private(set) var accepted: Set<String> = []
     private var mayPause = true

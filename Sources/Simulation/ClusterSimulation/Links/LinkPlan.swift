@@ -3,7 +3,7 @@ import KafkaProtocol
 import Platform
 import Simulator
 
-/// What the command line fixes of a run with a link; the seed draws what is `nil`.
+/// The command line's choices for a run with a link; the seed draws those that are `nil`.
 package struct LinkChoices: Sendable, Equatable {
     package enum CutOver: String, Sendable { case promotion, failover }
 
@@ -34,7 +34,7 @@ package struct LinkChoices: Sendable, Equatable {
     }
 }
 
-/// What the seed makes of a run with a link.
+/// The plan that the seed draws for a run with a link.
 struct LinkPlan {
     enum CutOver {
         case promotion

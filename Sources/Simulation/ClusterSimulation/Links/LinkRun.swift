@@ -51,7 +51,7 @@ package final class LinkRun: @unchecked Sendable {
         }
     }
 
-    /// Plays a run to its end; `narrate` hears what happens, as it happens.
+    /// Plays a run to its end; `narrate` receives each event as it happens.
     package static func play(
         _ plan: ClusterPlan,
         narrate: ((String) -> Void)? = nil
@@ -74,7 +74,7 @@ package final class LinkRun: @unchecked Sendable {
         }
         defer { CoverageMark.watch(nil) }
         script(run.source, run.target)
-        // What got stuck is among the violations.
+        // The step that got stuck is already among the violations.
         try? run.play()
         for node in run.sites.flatMap(\.world.nodes) { node.platform?.end() }
         return run.outcome
@@ -220,7 +220,7 @@ package final class LinkRun: @unchecked Sendable {
         watcher.stopConsumers()
         let lost = try source.read()
         lostHistory = source.world.history
-        // A link that meets the shorter log has it easier than one that meets it regrown.
+        // A regrown log is harder for the link to detect than a shorter one.
         if source.world.generator.chance(1, in: 2) { between.separate() }
         watcher.hasSetback = true
         try setback.goBack()
@@ -270,7 +270,8 @@ package final class LinkRun: @unchecked Sendable {
             await self.link.promote(isForced: isForced)
         }
         if plan.cutOver == .promotion {
-            // A request takes a second, and faults from its beginning on mostly have it refused.
+            // A request takes a second, and faults from its very beginning would mostly get it
+            // refused.
             pass(.milliseconds(Int64(target.world.generator.below(2_000))), until: promoted)
             beginFaults()
         }

@@ -13,7 +13,7 @@ final class LinkSite: @unchecked Sendable {
 
     let world: ClusterWorld
     let plan: LinkPlan
-    /// One for each time of faults; their planned events refer to them until the simulation ends.
+    /// One per fault period; their scheduled events refer to them until the simulation ends.
     private(set) var injectors: [FaultInjector]
     private var producers: [SimulatedProducer] = []
     private var members: [GroupMember] = []
@@ -32,7 +32,7 @@ final class LinkSite: @unchecked Sendable {
     private var loop: EventLoop { world.clients.loops[0] }
     private var nodeIDs: [Int32] { world.nodes.map(\.id) }
 
-    /// What some node that serves knows; another may know more.
+    /// The metadata of a random running node; another node may be further ahead.
     var image: MetadataImage? {
         world.nodes.filter(\.isUp).randomElement(using: &world.generator)?.image
     }
@@ -83,7 +83,7 @@ final class LinkSite: @unchecked Sendable {
 
     func heal() { injectors.last?.heal() }
 
-    /// Starts the nodes that are down; nothing is a reason not to start any more.
+    /// Starts the nodes that are down; with the faults healed, every start must succeed.
     func bringUp() throws(Stuck) {
         var starts = 0
         try wait("all nodes are up", seconds: 60) {

@@ -14,7 +14,7 @@ final class RuleChanges: @unchecked Sendable {
     private let source: LinkSite
     private let client: KafkaClient
     private var passwords = 0
-    /// What ``fence(_:)`` has set, which must stay on the source.
+    /// The ACLs that ``fence(_:)`` has set, which must stay on the source.
     private(set) var fenceAcls: Set<AclBinding> = []
 
     init(at source: LinkSite) {

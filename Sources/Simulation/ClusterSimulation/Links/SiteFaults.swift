@@ -10,7 +10,7 @@ final class SiteFaults {
     private let source: ClusterWorld
     private let target: ClusterWorld
     private var generator: ClusterGenerator
-    /// Counts the times of faults; what an earlier one has planned does not happen.
+    /// Counts the fault periods; events that an earlier period has scheduled are skipped.
     private var period = 0
     private(set) var made: [ClusterFaults] = []
 
@@ -57,7 +57,7 @@ final class SiteFaults {
         }
     }
 
-    /// It meets all routes in one direction, or some of them.
+    /// The fault affects all routes in one direction, or some of them.
     private func make(_ fault: ClusterFaults) {
         let (isAll, isBack) = (generator.chance(1, in: 2), generator.chance(1, in: 3))
         let routes = pairs.filter { _ in isAll || generator.chance(1, in: 3) }

@@ -21,7 +21,7 @@ final class SiteReader: @unchecked Sendable {
         requests = RetryingClient(name, requestTimeout: .seconds(2), in: world)
     }
 
-    /// By its leader; `nil` without a response.
+    /// The end offset according to the leader; `nil` without a response.
     func end(of place: TopicPartition) async -> Int64? {
         await requests.latestOffset(of: place, isolationLevel: 0)
     }
@@ -35,7 +35,7 @@ final class SiteReader: @unchecked Sendable {
         return response.topics.first?.partitions.first?.offset
     }
 
-    /// Of each node; `nil` unless all respond.
+    /// The watermarks of each node; `nil` unless all respond.
     func watermarks(of place: TopicPartition) async -> [(low: Int64, high: Int64)]? {
         var found: [(low: Int64, high: Int64)] = []
         for node in client.world.nodes {

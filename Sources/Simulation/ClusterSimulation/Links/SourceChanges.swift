@@ -23,7 +23,7 @@ final class SourceChanges: @unchecked Sendable {
 
     private var world: ClusterWorld { source.world }
 
-    /// DeleteRecords refuses the others.
+    /// The partitions that are not compacted; DeleteRecords refuses the others.
     private var deletablePlaces: [TopicPartition] {
         plan.topics.filter { $0.compaction == nil }.flatMap(\.places)
     }

@@ -16,7 +16,8 @@ final class AuditedBucket: @unchecked Sendable {
     weak var world: ClusterWorld?
     /// Every point whose root has arrived, oldest first.
     private(set) var points: [WrittenPoint] = []
-    /// Those that a copy of the cluster has tried to write, which its history does not describe.
+    /// The points that a copy of the cluster has tried to write, which its history does not
+    /// describe.
     var pointsOfCopies: Set<RecoveryPointID> = []
     /// By key, when an object was deleted.
     private var deletions: [String: Int64] = [:]

@@ -9,7 +9,7 @@ import Operations
 import Platform
 import Simulator
 
-/// What the operator of a cluster with an object store does, and what must hold of its bucket.
+/// Plays the operator of a cluster with an object store, and checks the bucket's invariants.
 final class BackupWorkload: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     /// Each check decodes all records of a point.
@@ -20,7 +20,7 @@ final class BackupWorkload: @unchecked Sendable {
     private let bucket: AuditedBucket
     private var generator: ClusterGenerator
     private let requestPace: Int
-    /// The newest point that a request was answered with.
+    /// The newest point that a response has named.
     private var acknowledged: (id: RecoveryPointID, requestedAt: Int)?
     private var lastFailure = "no request was answered"
     /// Later points lack what the run has deleted at its end, and are not checked.
@@ -45,7 +45,7 @@ final class BackupWorkload: @unchecked Sendable {
         }
     }
 
-    /// Without it, a restored cluster waits for its predecessor's silence.
+    /// Without a takeover, a restored cluster waits until its predecessor has stopped writing.
     private func requestTakeover() {
         guard bucket.store.objects[Bucket.ownerKey(world.incarnation)] == nil,
             let node = world.nodes.first(where: \.isUp), let admin = node.node?.admin,
@@ -78,7 +78,7 @@ final class BackupWorkload: @unchecked Sendable {
 
     // MARK: Recovery points
 
-    /// Asks some node for a point; returns whether it has answered since.
+    /// Asks some node for a point; the returned closure says whether the node has responded.
     @discardableResult
     private func requestPoint() -> () -> Bool {
         let nodes = world.nodes.filter(\.isUp)

@@ -25,7 +25,8 @@ struct ObjectStoragePlan {
     let brokerConfigs: [CompactionPlan.Config]
     var restore: Restore?
 
-    /// The store's own choices, so that a seed is the same run as ever when it has no store.
+    /// A separate generator, so that the store's choices do not change the run of a seed without a
+    /// store.
     static func generator(for plan: ClusterPlan) -> ClusterGenerator {
         var generator = ClusterGenerator(seed: ~plan.seed)
         return generator.fork()

@@ -6,7 +6,7 @@ import ObjectStorage
 import Platform
 import Simulator
 
-/// What an operator does to restore a cluster from a recovery point.
+/// Plays the operator who restores a cluster from a recovery point.
 final class RestoreWorkload: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     enum Stage { case starting, readingOffsets, checked }

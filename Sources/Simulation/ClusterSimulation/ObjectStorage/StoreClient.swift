@@ -5,7 +5,7 @@ import ObjectStorage
 import Platform
 import Simulator
 
-/// One node's way to the bucket: it damages what the node reads, and checks that it may write.
+/// One node's client of the bucket: it damages what the node reads, and checks that it may write.
 final class StoreClient: ObjectStore, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     enum Role { case cluster, copy, rehearsal }

@@ -17,11 +17,12 @@ final class StoreFaults {
     private var hasClaim = false
     private let store: SimulatedObjectStore
     private var generator: ClusterGenerator
-    /// Of 100 reads of data so many are damaged.
+    /// The percentage of data reads that are damaged.
     private var damagedPercent = 0
     /// The objects that nodes can neither read nor list.
     private(set) var lostKeys: Set<String> = []
-    /// Counts the times that the faults were begun or ended; what an earlier one planned is void.
+    /// Counts the starts and ends of fault periods; events that an earlier period has scheduled are
+    /// skipped.
     private var period = 0
 
     init(_ store: SimulatedObjectStore, _ simulation: Simulation) {

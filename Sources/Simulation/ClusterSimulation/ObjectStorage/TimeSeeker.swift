@@ -24,7 +24,7 @@ final class TimeSeeker: @unchecked Sendable {
         }
     }
 
-    /// Returns whether the node answered.
+    /// Returns whether the node responded.
     private func seek(in place: TopicPartition) async -> Bool {
         guard let node = await client.leader(of: place),
             let batch = await readBatch(of: place, at: node),

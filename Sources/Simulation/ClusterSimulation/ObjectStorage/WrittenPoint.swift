@@ -36,7 +36,7 @@ struct WrittenPoint {
         for key in keys { objects[key] = bucket[key] }
     }
 
-    /// Those of the topics that the point has.
+    /// The manifests of the topics that the point has.
     var manifests: [TopicPartition: PartitionManifest] {
         var found: [TopicPartition: PartitionManifest] = [:]
         for partition in parts.flatMap(\.partitions) {
@@ -66,7 +66,7 @@ struct WrittenPoint {
     /// Whether a partition has offsets without their records, because its uploads had stopped.
     var hasGaps: Bool { manifests.values.flatMap(\.extents).contains { $0.content == nil } }
 
-    /// Read without the nodes' reader, which it is there to check.
+    /// Decoded without the nodes' reader, since it serves to check that reader.
     var state: SavedState {
         let manifests = manifests
         // The undo workload's topics and groups are no part of a history.

@@ -25,9 +25,9 @@ final class RegistryWorkload: @unchecked Sendable {
 
     private static let sharedSubjects = ["s0", "s1", "s2"]
     private static let contexts = [QualifiedSubject.defaultContext, ".a", ".b"]
-    /// Below what one response lists.
+    /// Fewer than one response can list.
     private static let maxVersions = 900
-    /// Per node and second, unless it answers: one that stands still must go on getting requests.
+    /// The limit of pending calls per node and second; a paused node must keep getting requests.
     private static let maxCallsPerNode = 4
 
     private let client: KafkaClient
@@ -36,7 +36,7 @@ final class RegistryWorkload: @unchecked Sendable {
     private var calls: [Int: Call] = [:]
     private var lastCall = 0
     private var lastSchema = 0
-    /// No fewer than exist.
+    /// An upper bound on the number of versions.
     private var versionCount = 0
     private var registered: [Entry] = []
     /// Acknowledged versions with the deletion that each may get next.

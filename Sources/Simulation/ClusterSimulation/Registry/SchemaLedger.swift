@@ -1,10 +1,10 @@
 import KafkaHistory
 import SchemaRegistry
 
-/// What the registry has answered so far, against which each new response is judged.
+/// The registry's responses so far, against which each new response is checked.
 ///
-/// A version only moves from live to soft-deleted to absent. A response must show at least the state
-/// that was known before its request began, and at most the one that somebody has asked for. Times
+/// A version only moves from live to soft-deleted to absent. A response must show at least the
+/// state that was known before its request began, and at most the state that was requested. Times
 /// are positions in the run's history.
 struct SchemaLedger {
     struct Version: Hashable, Comparable, CustomStringConvertible {
@@ -60,7 +60,7 @@ struct SchemaLedger {
     private var versions: [Version: Known] = [:]
     private var violations: [HistoryViolation] = []
 
-    /// What was found since the last call.
+    /// The violations that were found since the last call.
     mutating func takeViolations() -> [HistoryViolation] { exchange(&violations, with: []) }
 
     private mutating func violate(_ rule: HistoryViolation.Rule, _ what: String) {

@@ -2,11 +2,11 @@ import Platform
 
 package typealias ClusterGenerator = SeededGenerator
 
-/// What a run is to be; with its seed, all that decides it.
+/// The parameters of a run, which together with its seed determine it completely.
 package struct ClusterPlan: Sendable, Equatable {
     package var seed: UInt64
     package var nodes: Int
-    /// Virtual seconds of trouble, before everything is mended.
+    /// The virtual seconds with faults, before everything is healed.
     package var seconds: Int64
     /// `nil`: the seed draws the mix.
     package var faults: ClusterFaults?
@@ -17,13 +17,13 @@ package struct ClusterPlan: Sendable, Equatable {
     package var isSecured: Bool?
     /// Whether share groups consume; `nil`: not if `faults` is given, or else the seed draws it.
     package var hasShareGroups: Bool?
-    /// The same of the schema registry.
+    /// Like ``hasShareGroups``, for the schema registry.
     package var hasRegistry: Bool?
-    /// The same of a streams group.
+    /// Like ``hasShareGroups``, for a streams group.
     package var hasStreamsGroup: Bool?
-    /// The same of an operator who destroys and undoes.
+    /// Like ``hasShareGroups``, for an operator who deletes and undoes.
     package var hasUndo: Bool?
-    /// The same of topics with `write.caching`.
+    /// Like ``hasShareGroups``, for topics with `write.caching`.
     package var hasWriteCaching: Bool?
     /// `nil` for a run of one cluster.
     package var link: LinkChoices?
@@ -67,10 +67,10 @@ package struct ClusterPlan: Sendable, Equatable {
         return plan
     }
 
-    /// Whether it is an hour of a cluster's life rather than one time of trouble.
+    /// Whether the run has several fault episodes with calm periods between them, rather than one.
     var isLong: Bool { seconds > Course.longestEpisode }
 
-    /// Whether it is so long that it has nights.
+    /// Whether the run is long enough for calm periods as long as nights; see ``Course``.
     var hasNights: Bool { seconds >= Course.longestDay }
 
     /// The one line that plays the run again.
@@ -93,7 +93,7 @@ package struct ClusterPlan: Sendable, Equatable {
     }
 }
 
-/// What a run came to.
+/// The result of a run.
 package struct ClusterOutcome: Sendable {
     package var faults: ClusterFaults = []
     package var violations: [String] = []
@@ -105,11 +105,11 @@ package struct ClusterOutcome: Sendable {
     package var acknowledged = 0
     package var polled = 0
     package var commits = 0
-    /// Those whose commit was acknowledged.
+    /// The transactions whose commit was acknowledged.
     package var transactions = 0
     package var topics = 0
     package var leaders = 0
-    /// Requests of all kinds that were answered.
+    /// The requests of all kinds that got a response.
     package var responseCount = 0
     package var episodes = 0
     /// Acknowledged changes of users, ACLs and quotas.

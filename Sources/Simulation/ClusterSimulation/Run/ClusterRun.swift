@@ -5,8 +5,9 @@ import ObjectStorage
 import Platform
 import Simulator
 
-/// One run: a cluster is started, worked with and troubled, then mended; it must become whole, and
-/// what its clients saw must be what a log may show them.
+/// One run: starts a cluster, runs clients under faults, and then heals it.
+///
+/// The cluster must converge, and the clients' history must be one that a log allows.
 package final class ClusterRun {
     private let world: ClusterWorld
     private let injector: FaultInjector
@@ -51,7 +52,7 @@ package final class ClusterRun {
         undo = UndoWorkload(in: world)
     }
 
-    /// Plays a run to its end; `narrate` hears what happens, as it happens.
+    /// Plays a run to its end; `narrate` receives each event as it happens.
     package static func play(
         _ plan: ClusterPlan,
         keepsHistory: Bool = false,
@@ -117,7 +118,7 @@ package final class ClusterRun {
         for node in world.reachableNodes { node.platform?.end() }
     }
 
-    /// What compaction promises depends on what the run has done to the clocks.
+    /// The guarantees of compaction depend on what the run has done to the clocks.
     private func recordCompactedTopics() {
         let none = HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)
         for topic in world.topics {
@@ -132,7 +133,7 @@ package final class ClusterRun {
 
     private var loop: EventLoop { world.clients.loops[0] }
 
-    /// Runs until something is so; reports it as not converged when it is not in time.
+    /// Runs until a condition holds; reports a failure to converge if it does not in time.
     private func wait(_ what: String, seconds: Int64, _ isSo: () -> Bool) -> Bool {
         let done = world.simulation.run(for: .seconds(seconds), until: isSo)
         if !done { world.report(.notConverged, "not within \(seconds) s: \(what)") }
@@ -503,7 +504,7 @@ package final class ClusterRun {
         }
     }
 
-    /// Tells what has kept producers.
+    /// Describes the partitions on which producers are stuck.
     private func describe(_ lanes: [ProducerLane]) {
         let world = world
         let finalChecks = FinalChecks(world, expected.map(\.id), groups)
@@ -515,7 +516,7 @@ package final class ClusterRun {
         }
     }
 
-    /// Starts what is down, and restarts what an fdatasync has failed.
+    /// Starts the nodes that are down, and restarts those on which an fdatasync has failed.
     private func bringUp() -> Bool {
         let world = world
         let simulation = world.simulation
@@ -526,12 +527,12 @@ package final class ClusterRun {
             expected.allSatisfy { $0.state == .up || $0.state == .down }
         }
         for node in expected where injector.mustRestart(node) {
-            // It may be the run's only fault, after which `acks=1` promises nothing.
+            // It may be the run's only fault, after which `acks=1` guarantees nothing.
             world.record(.fault("node \(node.id) is killed, to start afresh"))
             node.kill()
         }
         for node in expected where node.state == .down { node.start() }
-        // With everything mended, nothing is a reason not to start.
+        // With all faults healed, every start must succeed.
         var attempts = 0
         let isUp = wait("all nodes are up", seconds: 60) {
             for node in expected where node.state == .down && attempts < Self.mostAttempts {

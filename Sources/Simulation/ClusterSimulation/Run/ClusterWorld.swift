@@ -12,7 +12,7 @@ struct WorkTopic {
     let name: String
     let partitions: Int32
     var replicas: Int16
-    /// Moves leave it as many replicas as it has.
+    /// Whether reassignments keep the topic's number of replicas.
     let keepsReplicas: Bool
     var compaction: CompactionPlan?
     /// Transactions write to it, and its consumers are `read_committed`.
@@ -24,7 +24,7 @@ struct WorkTopic {
     }
 }
 
-/// The worst that a run has done to a node's clock.
+/// The worst fault that a run has injected into a node's clock.
 enum ClockState: Comparable {
     case right, drifted
     /// One clock was far off, and those of a majority were right.
@@ -32,7 +32,7 @@ enum ClockState: Comparable {
     case jumped
 }
 
-/// How often what was done; for the story of a run.
+/// Counts the operations of a run, for its summary.
 struct WorldCounts {
     var acknowledged = 0
     var polled = 0
@@ -51,13 +51,13 @@ struct WorldCounts {
     var deliveries = 0
     var schemas = 0
     var tasks = 0
-    /// Requests of all kinds that were answered.
+    /// The requests of all kinds that got a response.
     var responseCount = 0
-    /// Leaders of partitions that clients heard of, each in its term.
+    /// The number of distinct leader epochs that clients have seen, over all partitions.
     private(set) var reigns = 0
     private var epochs: [TopicPartition: Int32] = [:]
 
-    /// A client hears of a leader, whom others may know.
+    /// Records a leader epoch that a client has seen; other clients may have seen it already.
     mutating func recordEpoch(_ epoch: Int32, of place: TopicPartition) {
         guard epoch > epochs[place] ?? -1 else { return }
         epochs[place] = epoch
@@ -66,7 +66,7 @@ struct WorldCounts {
 
 }
 
-/// A cluster of whole nodes, its clients, and what was seen of them.
+/// A cluster of whole nodes, its clients, and their history.
 final class ClusterWorld: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     /// The recovery point that a cluster is restored from.
@@ -103,14 +103,14 @@ final class ClusterWorld: @unchecked Sendable {
     private(set) var widePlaces: [TopicPartition] = []
     private let victimIndex: Int
     var generator: ClusterGenerator
-    /// From when its work begins.
+    /// The schedule of fault episodes, from the start of the workload.
     private(set) var course: Course
-    /// What clients pause for at most while all is calm.
+    /// The longest pause of a client between fault episodes.
     let calmPace: Int64
     private(set) var history: [HistoryEvent] = []
     private(set) var violations: [HistoryViolation] = []
     var counts = WorldCounts()
-    /// Told what happens, as it happens.
+    /// Receives a description of each event as it happens.
     var onNarrate: ((String) -> Void)?
     private var story: [String] = []
     private static let storyLength = 40
@@ -119,12 +119,12 @@ final class ClusterWorld: @unchecked Sendable {
     /// The topics whose plain and idempotent producers end before the others.
     var closedTopics: Set<String> = []
     var areGroupsEnding = false
-    /// No more trouble is made.
+    /// Whether fault injection has ended.
     var isHealed = false
-    /// Who leads the metadata, as somebody said last.
+    /// The metadata leader, as last reported by any node.
     var controller: Int32?
-    /// Where ``Configurer`` begins to count `retention.ms` up: for ever, or so little that a clock that
-    /// jumps takes records away.
+    /// The value from which ``Configurer`` counts `retention.ms` up: practically unlimited, or so
+    /// short that a clock jump deletes records.
     let retention: Int64
     var clocks = ClockState.right
     /// The nodes whose files, other than indexes, a fault has changed or made unreadable.
@@ -137,7 +137,7 @@ final class ClusterWorld: @unchecked Sendable {
     var diskFullUntil: Int64?
     /// The nodes whose disk was full.
     var filledDisks: Set<Int32> = []
-    /// Nothing is looked at any more.
+    /// Whether the run has ended, so that nothing more is checked.
     var isOver = false
     /// Below these offsets, records were acknowledged with `acks=all`.
     var acknowledgedEnds: [TopicPartition: Int64] = [:]
@@ -313,7 +313,7 @@ final class ClusterWorld: @unchecked Sendable {
 
     var transactionalPlaces: [TopicPartition] { topics.filter(\.isTransactional).flatMap(\.places) }
 
-    /// Work begins now.
+    /// Starts the course of fault episodes at the current time.
     func beginCourse() {
         course = Course(
             seconds: faultSeconds,
@@ -375,7 +375,7 @@ final class ClusterWorld: @unchecked Sendable {
         return topic.partitions[Int(place.partition)].assignment.replicas.contains(lost.id)
     }
 
-    // MARK: What was seen
+    // MARK: The history
 
     func record(_ what: HistoryEvent.What) {
         history.append(HistoryEvent(time: simulation.clock.monotonicNanoseconds, what))
@@ -458,7 +458,7 @@ final class ClusterWorld: @unchecked Sendable {
         }
     }
 
-    /// Who has won an election, by group and term.
+    /// The winner of each election, by group and term.
     private var winners: [[UInt64]: (node: Int32, incarnation: Int)] = [:]
     private var newestTerms: [UInt64: UInt64] = [:]
 
@@ -489,8 +489,9 @@ final class ClusterWorld: @unchecked Sendable {
         )
     }
 
-    /// Nothing takes away what a replica has acknowledged but damage, and that its topic is deleted:
-    /// a node may start with metadata that still names it.
+    /// A replica may lose acknowledged entries only through damage or the deletion of its topic.
+    ///
+    /// A node may start with metadata that still names a deleted topic.
     func logEndLost(by node: SimulatedNode, of group: UInt64) {
         if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
         report(.acknowledgedBeforeDurable, "node \(node.id) lost entries that it had acknowledged")
@@ -514,7 +515,7 @@ final class ClusterWorld: @unchecked Sendable {
 
     // MARK: Durability
 
-    /// Looks, now and then, whether the disks have what has just been acknowledged.
+    /// Occasionally checks that the disks have the batch that has just been acknowledged.
     func acknowledged(
         _ producer: SimulatedProducer,
         _ id: Int,

@@ -10,7 +10,7 @@ struct CompactionPlan {
     let beginsLate: Bool
     /// How many keys all producers share.
     let sharedKeys: Int
-    /// All but the policy.
+    /// All settings except the policy.
     let configs: [Config]
     private let minLag: Int64
     private let deleteRetention: Int64
@@ -31,9 +31,10 @@ struct CompactionPlan {
         ]
     }
 
-    /// What the nodes promise while their clocks are right.
+    /// The delays that the nodes guarantee while their clocks are right.
     ///
-    /// A tenth of `delete.retention.ms` is theirs: for so long a replica serves without asking its leader.
+    /// The nodes may use a tenth of `delete.retention.ms`: for that long a replica serves without
+    /// asking its leader.
     var delays: HistoryEvent.CompactionDelays {
         HistoryEvent.CompactionDelays(minLag: minLag, deleteRetention: deleteRetention * 9 / 10)
     }

@@ -1,21 +1,21 @@
 import Platform
 
-/// When a run is busy and troubled, and when it is calm.
+/// The schedule of a run's busy episodes with faults, and of its calm periods.
 ///
-/// A short run is one episode of trouble. A long one is like the days of a cluster: episodes, and
-/// between them stretches in which nothing new happens to it and its clients do little; in runs of
-/// an hour and more some of those are as long as nights. What an episode has broken may last into
-/// the calm; the cluster gets over it by itself.
+/// A short run is one episode. A long run resembles a real cluster's days: episodes alternate with
+/// periods without new faults, in which clients do little. In runs of an hour or more, some calm
+/// periods are as long as nights. An episode's faults may last into the calm; the cluster recovers
+/// by itself.
 struct Course {
-    /// Runs of at most so many seconds are trouble from their beginning to their end.
+    /// Runs of at most this many seconds are a single episode.
     static let longestEpisode: Int64 = 120
-    /// Runs of at least so many seconds have nights.
+    /// Runs of at least this many seconds have nights.
     static let longestDay: Int64 = 3_600
     private static let episode = 3_000...10_000
     private static let calm = 20_000...130_000
     private static let night = 1_200_000...4_800_000
 
-    /// Virtual time of the episodes, by rising time.
+    /// The virtual times of the episodes, in ascending order.
     private let episodes: [Range<Int64>]
     private let end: Int64
 
@@ -43,10 +43,10 @@ struct Course {
         .milliseconds(Int64(milliseconds.lowerBound + generator.below(milliseconds.count)))
     }
 
-    /// How many episodes it has.
+    /// The number of episodes.
     var episodeCount: Int { episodes.count }
 
-    /// How long it stays calm; `nil` in trouble, and once the run is over.
+    /// The remaining time of the calm period; `nil` during an episode, and once the run is over.
     func calm(at now: Int64) -> Int64? {
         guard now < end, let next = episodes.first(where: { now < $0.upperBound }) else {
             return now < end ? end - now : nil
@@ -54,7 +54,7 @@ struct Course {
         return now < next.lowerBound ? next.lowerBound - now : nil
     }
 
-    /// How long it takes until so much more time of trouble has passed; `nil` if there is no more.
+    /// The delay until `fault` more nanoseconds of episodes have passed; `nil` if fewer remain.
     func delay(of fault: Int64, at now: Int64) -> Int64? {
         var left = fault
         for episode in episodes where now < episode.upperBound {

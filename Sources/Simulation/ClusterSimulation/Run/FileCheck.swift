@@ -6,7 +6,8 @@ import Simulator
 enum FileCheck {
     /// One line for each damaged or missing file.
     ///
-    /// A damaged WAL file is not repaired but outlived, so it counts only where no fault made it.
+    /// A damaged WAL file is never repaired, only retired in time, so it counts only if no fault
+    /// caused it.
     static func damage(on node: SimulatedNode, in world: ClusterWorld) -> [String] {
         let excusesWAL = world.faults.damagesWAL && node === world.victim
         do {

@@ -9,17 +9,17 @@ import LogStorage
 import Operations
 import Platform
 
-/// The questions asked once everything is mended.
+/// The checks that run once all faults are healed.
 final class FinalChecks: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let world: ClusterWorld
     private let client: KafkaClient
     private let nodes: [Int32]
     private let groups: [(name: String, places: [TopicPartition])]
-    /// What was wanting at the last look.
+    /// The difference that the last check found.
     private(set) var state = ""
     private var missing = "no metadata"
-    /// The partition that was wanting.
+    /// The partition that had the difference.
     private var odd: TopicPartition?
 
     init(
@@ -33,7 +33,8 @@ final class FinalChecks: @unchecked Sendable {
         client = KafkaClient("finale", in: world)
     }
 
-    /// Returns once every partition has a leader that all name, and its replicas end alike.
+    /// Returns once all nodes agree on a leader for every partition, and its replicas have the same
+    /// end.
     func awaitEqual() async {
         while let reason = await difference() {
             if reason != state { world.narrate("not yet whole: \(reason)") }
@@ -42,7 +43,7 @@ final class FinalChecks: @unchecked Sendable {
         }
     }
 
-    /// What each node knows of the partition that is not as it should be.
+    /// Each node's view of the given partition, or of the one that has not converged.
     func describe(_ place: TopicPartition? = nil) async -> [String] {
         guard let odd = place ?? odd else { return [] }
         var lines: [String] = []
@@ -96,7 +97,7 @@ final class FinalChecks: @unchecked Sendable {
         return found.sorted { $0.place < $1.place }
     }
 
-    /// What differs; `nil` when all is well.
+    /// Describes a difference between the nodes; `nil` if they have converged.
     private func difference() async -> String? {
         guard let first = await partitions(at: nodes[0]) else { return missing }
         for node in nodes.dropFirst() {
@@ -132,7 +133,7 @@ final class FinalChecks: @unchecked Sendable {
         return nil
     }
 
-    // MARK: Everything there is
+    // MARK: Reading all data
 
     func readEverything() async {
         var known: [Partition]?
@@ -142,7 +143,7 @@ final class FinalChecks: @unchecked Sendable {
         }
         let deadline = client.loop.clock.monotonicNanoseconds + Self.cleaningTime
         for partition in known ?? [] where !partition.place.topic.hasPrefix("__chronik") {
-            // They have a ledger of their own.
+            // The undo workload's topics have their own ledger.
             if UndoWorkload.owns(partition.place.topic) { continue }
             await read(partition, cleanedBy: deadline)
         }

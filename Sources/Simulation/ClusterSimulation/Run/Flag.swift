@@ -1,4 +1,4 @@
-/// Tells whoever runs the simulation that a task has got so far.
+/// Signals to the code that runs the simulation that a task has reached some point.
 final class Flag: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     var isSet = false

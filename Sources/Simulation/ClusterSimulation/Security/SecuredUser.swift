@@ -12,7 +12,7 @@ import Security
 /// Its records are in the history, so that a replica must not hold one that was refused.
 final class SecuredUser: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    /// It does not exist, and yet its ACLs decide between two errors.
+    /// This topic does not exist, but its ACLs still decide between two errors.
     static let absentTopic = "absent"
     /// Only a request that was authorized gets one of these.
     private static let authorizedErrors: [ErrorCode] = [
@@ -73,7 +73,7 @@ final class SecuredUser: @unchecked Sendable {
         hasEnded = true
     }
 
-    /// Returns once every node has served it, and a record of it is acknowledged.
+    /// Returns once every node has served this user, and one of the user's records is acknowledged.
     func awaitService(by nodes: [SimulatedNode]) async {
         for node in nodes {
             while !(await isLoggedIn(at: node) ? await fetch(at: node) : false) {

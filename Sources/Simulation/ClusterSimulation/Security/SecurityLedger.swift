@@ -6,7 +6,7 @@ import Security
 /// A *position* is a number of changes. At a position, all acknowledged changes before it are in
 /// force, and no later one. A change that is not acknowledged may take effect at any later time.
 struct SecurityLedger {
-    /// What a change sets or removes.
+    /// The subject that a change sets or removes.
     enum Key: Hashable {
         case credential(user: String, ScramMechanism)
         case acl(AclBinding)

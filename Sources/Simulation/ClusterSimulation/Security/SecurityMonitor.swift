@@ -40,7 +40,7 @@ final class SecurityMonitor {
         return floors[node.id] ?? 0
     }
 
-    /// The last change has succeeded, and so is in force on the node that said so.
+    /// The last change has succeeded, and so is in force on the node that acknowledged it.
     func acknowledge(by node: SimulatedNode) {
         let now = world.simulation.clock.monotonicNanoseconds
         ledger.acknowledge(at: .init(time: now, event: world.history.count))

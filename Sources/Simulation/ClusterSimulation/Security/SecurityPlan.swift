@@ -22,7 +22,7 @@ struct SecurityPlan {
     private let metadataSnapshotRecords: Int64
     private let bootstrapUser: BootstrapUser
 
-    /// Draws from a generator of its own, so that a seed without security is the same run as ever.
+    /// Draws from a separate generator, so that the run of a seed without security does not change.
     static func isSecured(_ plan: ClusterPlan) -> Bool {
         var generator = Self.generator(for: plan)
         return plan.isSecured ?? (plan.faults == nil && generator.chance(1, in: 4))

@@ -1,12 +1,13 @@
 import Platform
 
-/// What removes jobs from the share groups' own topic, and which awkward jobs it gets.
+/// How jobs are removed from the share groups' own topic, and which edge-case jobs it gets.
 struct QueuePlan {
     typealias Config = CompactionPlan.Config
 
     enum Cleanup {
         case none
-        /// Nothing either, by the nodes' retention: one node's mistake could reach it.
+        /// No cleanup either, but by the nodes' retention settings, so one node's mistake could
+        /// affect it.
         case inherited
         case time(milliseconds: Int64)
         case size

@@ -8,7 +8,8 @@ import Platform
 /// Writes to one partition of the share groups' own topic.
 final class QueueProducer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    /// So many are sent even if the groups begin only after the faults, as after an upgrade.
+    /// This many batches are sent even if the groups begin only after the faults, as after an
+    /// upgrade.
     private static let minBatches = 8
     /// Each costs every group as many crashes as its delivery limit.
     private static let maxPoisonousJobs = 2

@@ -3,7 +3,8 @@ import Platform
 
 /// The share groups of a run, and their topics.
 ///
-/// It draws from a generator of its own, so that a seed without share groups is the same run as ever.
+/// It draws from a separate generator, so that the run of a seed without share groups does not
+/// change.
 struct SharePlan {
     typealias Config = CompactionPlan.Config
 
@@ -35,7 +36,7 @@ struct SharePlan {
     let deadLetterPartitions: Int32
     let keys: Int
     let queue: QueuePlan
-    /// Of both topics.
+    /// The configuration of both the queue and the dead-letter topic.
     private(set) var topicConfigs: [Config] = []
     private(set) var groups: [Group] = []
 

@@ -10,7 +10,7 @@ final class ShareWorker: @unchecked Sendable {
     private enum Exit { case close, crash }
 
     static let requestTimeout = Int64.seconds(1)
-    /// So many deliveries go badly at times even if the group begins only after the faults.
+    /// This many deliveries may fail even if the group begins only after the faults.
     private static let minFailingDeliveries = 40
 
     unowned let group: SimulatedShareGroup
@@ -89,7 +89,7 @@ final class ShareWorker: @unchecked Sendable {
         return .close
     }
 
-    /// What becomes of a record; `nil` to keep it for now.
+    /// Chooses how to acknowledge a record; `nil` to keep it for now.
     func decide(_ offset: Int64) -> ShareHistory.Acknowledgement.Kind? {
         guard misbehaves else { return .accept }
         decisions += 1
@@ -138,7 +138,7 @@ final class ShareWorker: @unchecked Sendable {
     ) async -> RetryingClient.Outcome<ShareGroupHeartbeatResponse> {
         var request = ShareGroupHeartbeatRequest()
         (request.groupId, request.memberId, request.memberEpoch) = (group.name, memberID, epoch)
-        // A heartbeat with all its fields is answered with the whole assignment.
+        // A heartbeat with all its fields gets the whole assignment in its response.
         request.subscribedTopicNames = epoch == 0 || chance(oneIn: 3) ? group.plan.topics : nil
         let destination = RetryingClient.Destination.groupCoordinator(group.name)
         return await coordinator.send(request, version: 1, to: destination, attempts: 1) {

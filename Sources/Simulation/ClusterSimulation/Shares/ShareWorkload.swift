@@ -58,7 +58,7 @@ final class ShareWorkload: @unchecked Sendable {
     private let admin: RetryingClient
     private var stage = Stage.unconfigured
     private var hasRun = false
-    /// What was not settled at the last look.
+    /// Describes what was unsettled at the last check.
     private(set) var unfinished = "the share groups have not started"
 
     private var client: KafkaClient { admin.client }
@@ -158,7 +158,7 @@ final class ShareWorkload: @unchecked Sendable {
         Task(executorPreference: client.loop) { await self.startProducers() }
     }
 
-    /// Retention owes a group nothing before it has started in a partition.
+    /// Retention does not wait for a group before it has started in a partition.
     private func startProducers() async {
         for group in groups where plan.queue.minAge != nil {
             while await !hasStarted(group) { await client.pause(upTo: .milliseconds(100)) }

@@ -269,7 +269,7 @@ final class SimulatedShareSession: @unchecked Sendable {
             guard let id = image.topic(place.topic)?.partitions[Int(place.partition)].groupID else {
                 continue
             }
-            // A sole voter holds no election that the world would hear of.
+            // A sole voter holds no election, so the world records no leader for it.
             let isAlone = world.nodes.count == 1
             guard isAlone || world.newestLeader(of: id) == node.id,
                 let term = isAlone ? UInt64(node.incarnation) : world.newestTerm(of: id)

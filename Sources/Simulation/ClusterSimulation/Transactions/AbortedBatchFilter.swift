@@ -1,7 +1,7 @@
 import KafkaMessages
 import KafkaProtocol
 
-/// Tells a `read_committed` consumer which batches of one fetch response to drop.
+/// Decides which batches of one fetch response a `read_committed` consumer drops.
 ///
 /// Like Kafka's clients it remembers nothing from earlier responses: each must list every aborted
 /// transaction that has records in it.

@@ -12,7 +12,7 @@ final class TransactionWorkload: @unchecked Sendable {
 
     private let applications: [TransactionalApplication]
     private let auditor: RetryingClient
-    /// What had not completed at the last look.
+    /// Describes what had not completed at the last check.
     private(set) var unfinished = ""
 
     private var client: KafkaClient { auditor.client }

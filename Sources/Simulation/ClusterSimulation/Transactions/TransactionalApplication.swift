@@ -9,7 +9,7 @@ import Platform
 final class TransactionalApplication: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private static let checkInterval = Int64.milliseconds(300)
-    /// One of so many checks replaces a producer that works.
+    /// One in this many checks replaces a working producer.
     private static let replacementRarity = 15
 
     let id: String
@@ -17,7 +17,8 @@ final class TransactionalApplication: @unchecked Sendable {
     let input: TopicPartition?
     let outputs: [TopicPartition]
     private(set) var initializationsEnded = 0
-    /// Those that are under way, or went unanswered and may take effect at any time.
+    /// The InitProducerId requests that are in flight, or got no response and may take effect at
+    /// any time.
     private var openInitializations = 0
     private var producerIDs: Set<Int64> = []
     private let client: KafkaClient

@@ -3,10 +3,12 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// One instance of a transactional application, from its InitProducerId until it is fenced or crashes.
+/// One instance of a transactional application, from its InitProducerId until it is fenced or
+/// crashes.
 ///
-/// The old protocol cannot tell a delayed request from one of the next transaction (KAFKA-17754). So
-/// after a transaction in which a request went unanswered, this producer asks for a new epoch.
+/// The old protocol cannot distinguish a delayed request from one of the next transaction
+/// (KAFKA-17754). So after a transaction in which a request got no response, this producer asks for
+/// a new epoch.
 final class TransactionalProducer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private typealias Batch = TransactionalBatches.Batch
@@ -34,7 +36,8 @@ final class TransactionalProducer: @unchecked Sendable {
     private var input: PartitionReader?
     private var duplicates: [(producer: ProducerIdentity?, send: Duplicate)] = []
     private var began: Int64 = 0
-    /// The application's `initializationsEnded`, had none overlapped or followed this producer's last.
+    /// The value of `initializationsEnded` if no initialization overlapped or followed this
+    /// producer's last.
     private var initializationsSeen = 0
     private(set) var hasEnded = false
 

@@ -53,9 +53,10 @@ final class LedgerTopic: @unchecked Sendable {
         }
     }
 
-    /// Repeats `step` until it returns no reason to.
+    /// Repeats `step` until it returns no failure reason.
     ///
-    /// A response may come from a deposed leader, so only what outlasts the faults is a violation.
+    /// A response may come from a deposed leader, so only a failure that outlasts the faults is a
+    /// violation.
     func eventually(
         _ rule: HistoryViolation.Rule,
         _ what: String,
@@ -87,7 +88,7 @@ final class LedgerTopic: @unchecked Sendable {
         }
     }
 
-    /// Has so many more batches acknowledged in each partition.
+    /// Writes until this many more batches are acknowledged in each partition.
     func write(batches: Int) async throws(Abandoned) {
         var left = ledger.records.map { _ in batches }
         try await eventually(.notConverged, "takes records") { topic in

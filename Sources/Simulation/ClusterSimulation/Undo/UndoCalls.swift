@@ -17,9 +17,10 @@ struct UndoCalls {
     }
 
     enum Outcome: Sendable {
-        /// The cluster completes it by itself; `missing` is what its plan said.
+        /// The cluster completes the undo by itself; `missing` is what its plan reported as
+        /// missing.
         case begun(missing: [String])
-        /// It may have begun all the same.
+        /// The undo may have begun anyway.
         case failed(String)
     }
 
@@ -67,7 +68,7 @@ struct UndoCalls {
         } ?? .failed("no response")
     }
 
-    /// Returns how far it has come, in words.
+    /// Returns a description of the purge's progress.
     func purge(act id: String) async -> String {
         await call { node -> String in
             do throws(MetadataError) {

@@ -3,7 +3,7 @@ import Glibc
 import KafkaProtocol
 import KafkaWire
 
-/// What was acknowledged of one topic of the undo workload, whatever its name is by now.
+/// The acknowledged content of one topic of the undo workload, whatever its current name.
 struct UndoLedger {
     /// Every value begins with it, and has its own name up to a semicolon.
     static let mark = "undoable:"

@@ -40,7 +40,7 @@ final class UndoRequests: @unchecked Sendable {
 
     // MARK: Topics
 
-    /// Those that some node lists; `nil` without a response.
+    /// The topics that some node lists; `nil` without a response.
     func topics() async -> [Topic]? {
         var request = MetadataRequest()
         request.topics = nil

@@ -27,7 +27,7 @@ final class UndoRound: @unchecked Sendable {
 
     private enum Stage {
         case kept
-        /// An undo has begun whose plan promised everything.
+        /// An undo has begun whose plan reported nothing missing.
         case guaranteed
         /// `erased` are the values that no file and no object may hold in the end.
         case purged(erased: Set<String>)
@@ -314,7 +314,7 @@ final class UndoRound: @unchecked Sendable {
         return await topic.difference(in: listed, from: from, onAllReplicas: onAllReplicas)
     }
 
-    /// Returns how far it has come.
+    /// Returns a description of the undo's progress.
     private func undo(_ act: UndoCalls.Act) async -> String {
         let id = act.summary.id
         guard act.summary.state == .kept else { return "act \(id) is \(act.summary.state)" }

@@ -64,7 +64,7 @@ final class UndoWorkload: @unchecked Sendable {
         for number in 0..<Self.operators {
             let requests = UndoRequests("undoer\(number)", in: world)
             Task(executorPreference: requests.client.loop) { [self] in
-                // What got stuck is among the violations.
+                // The step that got stuck is already among the violations.
                 try? await operate(number, requests)
                 ended += 1
             }

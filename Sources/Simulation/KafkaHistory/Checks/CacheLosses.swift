@@ -61,7 +61,7 @@ struct CacheLosses {
         }
     }
 
-    /// The same events, as if nobody had been told of a record at a skipped offset.
+    /// The same events, as if no client had seen a record at a skipped offset.
     func withoutLostRecords(_ events: [HistoryEvent]) -> [HistoryEvent] {
         guard !losses.isEmpty else { return events }
         var kept = events.map { event in

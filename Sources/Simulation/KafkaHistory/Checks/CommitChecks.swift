@@ -1,9 +1,9 @@
 import KafkaProtocol
 
-/// What groups committed: a register for each partition, written and read by whoever is a member.
+/// Checks committed offsets as one register per group and partition, which members write and read.
 ///
-/// A read may give any write that had begun before it ended, unless another one was acknowledged
-/// that began after that write had ended, and before the read began.
+/// A read may return any write that began before the read ended, unless that write was superseded:
+/// another acknowledged write began after it had ended, and before the read began.
 struct CommitChecks {
     private struct Register: Hashable {
         let group: String
@@ -15,7 +15,7 @@ struct CommitChecks {
         let register: Register
     }
 
-    /// Times are places in the history.
+    /// Times are indexes into the history.
     private struct Write {
         let offset: Int64
         let began: Int
@@ -89,7 +89,7 @@ struct CommitChecks {
         }
     }
 
-    /// What a read that began then, and ends now, may give; `nil` when nothing was ever written.
+    /// The values that a read from `began` until now may return; `nil` if nothing was ever written.
     private func possible(_ register: Register, since began: Int) -> Set<Int64>? {
         guard let all = writes[register] else { return nil }
         let settled = all.filter { $0.isAcknowledged && $0.ended < began }

@@ -18,7 +18,7 @@ struct CompactedLog {
 
     /// What a history says about one partition.
     struct Evidence {
-        /// Each with the offset that its acknowledgement promised, if any; none that was refused.
+        /// The produces that were not refused, each with its acknowledged offset, if any.
         var produces: [(produce: ProduceLedger.Produce, offset: Int64?)] = []
         /// What consumers read and replicas hold.
         var seen: [HistoryEvent.Entry] = []

@@ -87,7 +87,7 @@ struct CompactionChecks {
         (Int128(to) - Int128(from)) < Int128(milliseconds) * 1_000_000
     }
 
-    /// A record that may go in the end must not go before its time.
+    /// A record that may be removed eventually must not be removed too early.
     private func checkAge(
         of record: CompactedLog.Record,
         in log: CompactedLog,

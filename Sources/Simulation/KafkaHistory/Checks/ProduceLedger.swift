@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// What producers sent, and what became of it.
+/// The records that producers sent, and their outcomes.
 struct ProduceLedger {
     struct Producer {
         var acks = HistoryEvent.Acks.all
@@ -43,14 +43,14 @@ struct ProduceLedger {
 
     func producer(_ process: String) -> Producer { producers[process] ?? Producer() }
 
-    /// What no two records share: the key, or in a compacted topic the value.
+    /// The label that is unique per record: the key, or in a compacted topic the value.
     func label(in topic: String, key: String?, value: String?) -> String? {
         compacted.contains(topic) ? value : key
     }
 
     subscript(label: String) -> Produce? { byLabel[label].map { produces[$0] } }
 
-    /// The offset at which a record must be, if its acknowledgement promised one.
+    /// The offset at which a record must be, if its acknowledgement guarantees one.
     func acknowledgedOffset(of produce: Produce, hasFaults: Bool) -> Int64? {
         let acks = producer(produce.process).acks
         guard produce.outcome == .ok, acks == .all || (acks == .leader && !hasFaults),
@@ -63,7 +63,7 @@ struct ProduceLedger {
         byName[Name(process: process, id: id)].map { produces[$0] }
     }
 
-    /// Takes in an event; answers what is wrong with it.
+    /// Applies an event, and returns what is malformed about it.
     mutating func take(_ event: HistoryEvent) -> String? {
         switch event.what {
         case .producer(let process, let acks, let isIdempotent, let isOrdered):

@@ -6,7 +6,7 @@ struct Reader: Hashable {
     let place: TopicPartition
 }
 
-/// What consumers of topics that are not compacted were given.
+/// Checks the records that consumers read from topics that are not compacted.
 struct ReaderChecks {
     private let finals: [TopicPartition: ReplicaContent]
     private let compacted: Set<String>
@@ -27,7 +27,8 @@ struct ReaderChecks {
         finals = replicas.compactMapValues(\.first)
     }
 
-    /// A consumer reads on where it was, only what is there for good, and in the end all of it.
+    /// A consumer reads contiguously, reads only records that stay in the log, and reads all of
+    /// them in the end.
     mutating func check(
         _ events: [HistoryEvent],
         _ violate: (HistoryViolation.Rule, String) -> Void

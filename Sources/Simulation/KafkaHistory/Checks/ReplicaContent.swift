@@ -14,7 +14,7 @@ struct ReplicaContent {
     private(set) var batches: [RecordBatch] = []
     /// By offset, from `low` to below `high`; if it is compacted, without uncommitted records.
     private(set) var records: [Int64: HistoryEvent.Entry] = [:]
-    /// What is no batch.
+    /// Describes the bytes that are not valid batches.
     private(set) var damage: [String] = []
     private var markers = MarkerMatcher()
 
@@ -98,7 +98,7 @@ struct ReplicaContent {
 
     var sortedRecords: [HistoryEvent.Entry] { records.values.sorted { $0.offset < $1.offset } }
 
-    // MARK: Alone
+    // MARK: Checks of one replica
 
     /// The batches follow each other without gap or overlap, from low to high.
     ///
@@ -151,7 +151,7 @@ struct ReplicaContent {
         }
     }
 
-    // MARK: Beside another
+    // MARK: Comparisons of two replicas
 
     /// Below both high watermarks, the same bytes at the same offsets.
     func checkEqual(

@@ -1,8 +1,9 @@
 import KafkaProtocol
 
-/// What nodes said of themselves.
+/// Checks the state that nodes reported about themselves.
 enum ServerChecks {
-    /// An observer of one life of a node sees its high watermark and log start only grow.
+    /// Within one incarnation of a node, an observer sees its high watermark and log start only
+    /// grow.
     static func checkWatermarks(
         _ events: [HistoryEvent],
         _ violate: (HistoryViolation.Rule, String) -> Void
@@ -42,7 +43,7 @@ enum ServerChecks {
         }
     }
 
-    /// One leader an epoch, whoever was asked; and the epochs of a node only grow.
+    /// Each epoch has one leader, whichever node was asked, and a node's epochs only grow.
     static func checkLeaders(
         _ events: [HistoryEvent],
         _ violate: (HistoryViolation.Rule, String) -> Void

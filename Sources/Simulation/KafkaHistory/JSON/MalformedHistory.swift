@@ -1,4 +1,4 @@
-/// Why a line is no event.
+/// Why a line is not a valid event.
 package struct MalformedHistory: Error, CustomStringConvertible {
     package let line: Int
     package let reason: String

@@ -20,7 +20,7 @@ package struct MirrorChecker {
         }
     }
 
-    /// Each cluster writes its own leader epoch between these.
+    /// The bytes of a batch in which each cluster writes its own leader epoch.
     private static let epochBytes = 12..<16
 
     private let source: ReplicaContent

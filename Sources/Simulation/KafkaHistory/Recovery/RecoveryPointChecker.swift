@@ -7,7 +7,7 @@ import KafkaProtocol
 package struct RecoveryPointChecker {
     private typealias Violate = (HistoryViolation.Rule, String) -> Void
 
-    /// A record whose acknowledgement promised an offset.
+    /// A record whose acknowledgement guarantees an offset.
     private struct Acknowledged {
         let produce: ProduceLedger.Produce
         let offset: Int64
@@ -15,7 +15,7 @@ package struct RecoveryPointChecker {
         let transaction: Int?
     }
 
-    /// Signs that a point has a transaction and that it has not, in words.
+    /// Descriptions of the evidence that a point has a transaction, and that it lacks it.
     private struct Evidence {
         var ofCommit: String?
         var ofAbsence: String?

@@ -5,7 +5,7 @@ package struct ClockError: Sendable, Equatable {
 
     package init() {}
 
-    /// By so much a wait can be cut short that one such clock begins and another ends.
+    /// The most by which a wait is shortened if one such clock begins it and another ends it.
     var spread: Int64 { ahead + behind }
 
     package mutating func note(offset: Int64) {

@@ -6,7 +6,7 @@ struct DeadLetter {
     private static let prefix = "__dlq.errors."
 
     let record: Record
-    /// Of the dead-letter topic.
+    /// The partition of the dead-letter topic.
     let partition: Int32
     let group: String
     let source: TopicPartition

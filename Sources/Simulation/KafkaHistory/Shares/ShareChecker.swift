@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Says whether a share group may have a history.
+/// Checks whether a history is one that a share group may produce.
 ///
 /// The rules are those of "Share groups" in `docs/internals/cluster-simulation.md`.
 package struct ShareChecker {

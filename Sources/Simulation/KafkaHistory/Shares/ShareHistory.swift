@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// The configuration of a share group, as far as it makes promises; times are in milliseconds.
+/// The settings of a share group that affect its guarantees; times are in milliseconds.
 package struct ShareRules: Sendable, Equatable {
     package struct DeadLetters: Sendable, Equatable {
         package let topic: String
@@ -58,9 +58,9 @@ package struct ShareHistory: Sendable {
         package let session: Int
         package let sentAt: Int64
         package let arrivedAt: Int64
-        /// Equal for the fetches that one leader answered from the same locks; `nil` if that is not known.
+        /// Equal for the fetches that one leader served from the same locks; `nil` if unknown.
         package var term: UInt64?
-        /// Of the cluster's clock, until then.
+        /// The error of the cluster's clock up to this fetch.
         package var clocks = ClockError()
         package var deliveries: [Delivery] = []
 
@@ -95,7 +95,7 @@ package struct ShareHistory: Sendable {
     package let rules: ShareRules
     /// The true time of day at time 0, in milliseconds.
     package var epoch: Int64 = 0
-    /// Of the cluster's clock, over the whole history.
+    /// The error of the cluster's clock over the whole history.
     package var clocks = ClockError()
     /// Until when a disk may have been short of space, which brings the bound of retention forward.
     package var spaceShortUntil = Int64.min

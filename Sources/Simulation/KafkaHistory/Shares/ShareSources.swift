@@ -144,7 +144,7 @@ package struct ShareSources {
         }
         if isAborted(record.offset.rawValue, in: place) { return .aborted }
         guard let label = produces.label(in: place.topic, key: key, value: value) else {
-            // A tombstone has nothing to be known by.
+            // A tombstone has no value to identify it by.
             return compacted.contains(place.topic) ? .committed(at: .min) : .neverSent
         }
         guard let produce = produces[label], produce.place == place, produce.key == key,

@@ -8,10 +8,11 @@ struct FencingChecks {
     }
 
     private struct Instance {
-        /// Who held the transactional id when it first asked for it; `nil` once it has got it.
+        /// The holders of the transactional id when this instance first asked for it; `nil` once it
+        /// has it.
         var predecessors: [String]?
         var successor: String?
-        /// What it has asked since it was fenced.
+        /// The requests that the instance has sent since it was fenced.
         var lateRequests: Set<Request> = []
     }
 

@@ -13,7 +13,7 @@ struct EntryLedger {
     private var known: [[Known]] = []
     private var committed: [Term?] = []
     private var states: [UInt64?] = []
-    /// Where leaders' commit indexes have been, with the terms they led; both grow.
+    /// The commit indexes that leaders have reached, with their terms; both grow.
     private(set) var frontiers: [(index: LogIndex, term: Term)] = []
     private(set) var highestCommit: LogIndex
 
@@ -25,7 +25,7 @@ struct EntryLedger {
 
     private func place(_ index: LogIndex) -> Int { start.distance(to: index) }
 
-    /// Takes note of an entry; answers what is wrong with it.
+    /// Records an entry, and returns a description of any conflict.
     mutating func note(_ entry: RaftEntry, hash: UInt64, previousTerm: Term?) -> String? {
         let place = place(entry.index)
         while known.count <= place { known.append([]) }
@@ -50,7 +50,7 @@ struct EntryLedger {
         frontiers.append((index, term))
     }
 
-    /// Takes note of a committed entry; answers another term that was committed there.
+    /// Records a committed entry, and returns another term that was committed at its index, if any.
     mutating func commit(_ index: LogIndex, term: Term) -> Term? {
         let place = place(index)
         while committed.count <= place { committed.append(nil) }
