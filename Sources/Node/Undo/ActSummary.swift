@@ -50,7 +50,7 @@ package struct ActSummary: Sendable, Equatable {
     /// Whether the bucket may hold what is kept.
     package var isTiered = false
 
-    /// The operations that the act took, and that a purge of it takes.
+    /// The permissions that the act required, and that a purge of it requires.
     package var destroying: [(operation: AclOperation, resource: AclResource)] {
         switch kind {
         case .shortenRetention, .enableCompaction:
@@ -59,7 +59,8 @@ package struct ActSummary: Sendable, Equatable {
         }
     }
 
-    /// What a purge takes besides: it expires recovery points, which hold every other topic too.
+    /// The additional permissions for a purge: it expires recovery points, which hold every other
+    /// topic too.
     package var expiring: [(operation: AclOperation, resource: AclResource)] {
         isTiered ? [(.alter, .cluster)] : []
     }
@@ -105,7 +106,7 @@ extension ActSummary {
         )
     }
 
-    /// Counts what the leaders of the act's kept topic, or else of its own, have reported.
+    /// Sums the sizes reported by the leaders of the act's kept topic, or else of its own topic.
     mutating func measure(_ act: UndoAct, in partitions: [KeptPartition?]?) {
         // One node's default may have tiered it.
         if partitions?.contains(where: { $0?.isTiered == true }) == true { isTiered = true }
@@ -130,7 +131,7 @@ extension KeptPartition {
 }
 
 extension MetadataImage {
-    /// What the act's topic is called now, or was when it was deleted.
+    /// Returns the current name of the act's topic, or its name when it was deleted.
     func name(of act: UndoAct) -> String {
         let deletion = undo.acts(of: act.topicID).last { $0.kind == .topicDeletion }
         return topicNames[act.topicID] ?? deletion?.topic ?? act.topic

@@ -15,7 +15,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let yielded = Atomic(0)
     }
 
-    /// Between two looks: the time in which the fastest producers could use up the free space.
+    /// The range for the time between checks, which is how soon the fastest producers could use up
+    /// the free space.
     private static let intervals = Int64.milliseconds(10)...Int64.milliseconds(500)
     private static let bytesPerNanosecond = 4
     /// Produces wait no longer than this for an act to yield.
@@ -39,7 +40,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     /// When the shortage began, or an act last yielded to it; `nil` without one.
     private var lastProgress: Int64?
     private var nextMeasuring = Int64.min
-    /// What has yielded and may not be free yet.
+    /// The bytes of acts that have yielded, and whose space may not be free yet.
     private var freeing: (bytes: Int, until: Int64) = (0, .min)
 
     package init(
@@ -74,7 +75,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         ) { Double(figures.yielded.load(ordering: .relaxed)) }
     }
 
-    /// The oldest acts that keep so many bytes here; a topic's bytes count equally for its acts.
+    /// Returns the oldest acts that keep `wanted` bytes here; a topic's bytes count equally for its
+    /// acts.
     static func acts(
         freeing wanted: Int,
         of undo: UndoState,
@@ -136,7 +138,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         }
     }
 
-    /// Returns the time until the next look; `nil` if there is nothing to watch.
+    /// Returns the time until the next check; `nil` if there is nothing to watch.
     private func check() async -> Int64? {
         let now = loop.clock.monotonicNanoseconds
         if now >= freeing.until, freeing.bytes > 0 { (freeing.bytes, nextMeasuring) = (0, now) }
@@ -152,7 +154,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         let wanted = reserve - free - freeing.bytes
         let isNewShortage = wanted > 0 && lastProgress == nil
         if isNewShortage { lastProgress = now }
-        // A shortage is looked into at once, and then at the longest interval for as long as it lasts.
+        // A shortage is examined at once, and then at the longest interval for as long as it lasts.
         if wanted > 0 {
             nextMeasuring = min(
                 nextMeasuring,
@@ -169,7 +171,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         return min(max(margin, Self.intervals.lowerBound), Self.intervals.upperBound)
     }
 
-    /// Measures what is kept here, and has so many bytes of it yield, if any.
+    /// Measures the bytes kept here, and has acts with `wanted` bytes yield, if there are any.
     private func yield(bytes wanted: Int, at now: Int64) async {
         nextMeasuring = now + Self.measuringInterval
         let localBytes = await records.localBytes()

@@ -18,7 +18,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     }
 
     private static let retryInterval = Int64.milliseconds(400)
-    /// The longest time between two looks, so that a change of the clock is noticed.
+    /// The longest time between two checks, so that a change of the clock is noticed.
     private static let maxInterval = Int64.seconds(30)
     /// Above the default of `transaction.max.timeout.ms`.
     private static let transactionTimeout = Int64.seconds(16 * 60)

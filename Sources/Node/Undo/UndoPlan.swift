@@ -2,7 +2,8 @@ import ClusterMetadata
 import NodeCore
 import Security
 
-/// What an undo or a purge would do, in sentences for the operator; making it changes nothing.
+/// Describes what an undo or a purge would do, in sentences for the operator; planning changes
+/// nothing.
 package struct UndoPlan: Sendable {
     package var act: ActSummary
     /// The name of the topic that would return, if one does.
@@ -10,14 +11,15 @@ package struct UndoPlan: Sendable {
     package var summary: String
     package var details: [String] = []
     package var warnings: [String] = []
-    /// What would not come back as it was, or cannot be checked.
+    /// The state that would not come back as it was, or cannot be checked.
     package var differences: [Difference] = []
-    /// What the caller must be allowed; as in Kafka, Create on the cluster counts for every topic.
+    /// The permissions that the caller needs; as in Kafka, Create on the cluster counts for every
+    /// topic.
     package var needs: [(operation: AclOperation, resource: AclResource)] = []
     /// The ids of the act and of those that go with it.
     package var acts: [String]
 
-    /// What would be lost; the undo needs the operator's acceptance.
+    /// The losses; with any, the undo needs the operator's acceptance.
     package var missing: [String] { differences.filter { $0.effect == .loses }.map(\.detail) }
 
     mutating func lack(_ kind: StateKind, of name: String, _ sentence: String) {

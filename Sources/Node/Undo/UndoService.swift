@@ -58,7 +58,7 @@ package struct UndoService: Sendable {
         return image.undo.all.last { image.name(of: $0) == name }.map { ActSummary($0, in: image) }
     }
 
-    /// What the purges among these acts wait for.
+    /// Returns what the purges among these acts wait for.
     package func awaited(by acts: [ActSummary]) async -> [String] {
         let undo = cluster.image.undo
         let purging = acts.compactMap { Int64($0.id).flatMap { undo[$0] } }.filter(\.isPurging)
@@ -166,7 +166,7 @@ package struct UndoService: Sendable {
 
     // MARK: Changes
 
-    /// Carries a plan out, and waits for its end for up to so many nanoseconds.
+    /// Carries a plan out, and waits up to `timeout` nanoseconds for its end.
     package func undo(
         _ plan: UndoPlan,
         acceptingMissing: Bool = false,

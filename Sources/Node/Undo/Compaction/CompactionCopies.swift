@@ -9,7 +9,7 @@ import Platform
 
 /// Keeps the records of topics whose compaction was turned on, in a copy per act.
 package struct CompactionCopies: Sendable {
-    /// So many partitions are asked at the same time.
+    /// How many partitions are asked at the same time.
     private static let concurrentCalls = 256
 
     private let cluster: ClusterState
@@ -43,9 +43,10 @@ package struct CompactionCopies: Sendable {
         return copies
     }
 
-    /// What compaction has done to the act's topic; `nil` if a partition's leader does not respond.
+    /// Describes the effect of compaction on the act's topic; `nil` if a partition's leader does
+    /// not respond.
     ///
-    /// `missing` has a sentence for each loss that the copy cannot make good.
+    /// `missing` has a sentence for each loss that the copy cannot restore.
     func describe(_ act: UndoAct) async -> (isCompacted: Bool, missing: [String])? {
         let image = cluster.image
         guard let source = image.storedTopic(act.topicID), let copyID = act.keptTopicID else {

@@ -3,13 +3,13 @@ import Bytes
 /// A request to the leader of a compacted partition, or of its copy.
 struct CopyCall: Sendable, Equatable, BinaryCodable {
     enum Step: UInt8, Sendable, BinaryCodable {
-        /// Of a source: the batches from the offset on, hidden ones too.
+        /// For a source: returns the batches from the offset on, including hidden ones.
         case read = 1
-        /// Of a source: its offsets, once a majority has confirmed the leader.
+        /// For a source: returns its offsets, once a majority has confirmed the leader.
         case inspect = 2
-        /// Of a copy: to copy up to the offset.
+        /// For a copy: copies up to the offset.
         case advance = 3
-        /// Of a copy: to copy the rest, and to become an ordinary log.
+        /// For a copy: copies the rest, and becomes an ordinary log.
         case finish = 4
     }
 
@@ -25,16 +25,16 @@ struct CopyCall: Sendable, Equatable, BinaryCodable {
     )
 }
 
-/// What a leader has committed, in response to a ``CopyCall``.
+/// A leader's committed state, in response to a ``CopyCall``.
 struct CopyReport: Sendable, BinaryCodable {
-    /// With the hidden records.
+    /// The log start, including hidden records.
     var start: Int64 = 0
     var visibleStart: Int64 = 0
-    /// Of a copy: where the source's batches end.
+    /// For a copy: where the source's batches end.
     var end: Int64 = 0
-    /// Of a source: how far its compaction is decided.
+    /// For a source: how far its compaction is decided.
     var compactedBefore: Int64 = 0
-    /// Of a copy: it was restored from a recovery point without the records below.
+    /// For a copy: it was restored from a recovery point without the records below this offset.
     var lostBefore: Int64 = 0
     var isFinished = false
     var records = ByteSlice()

@@ -5,11 +5,11 @@ import LogMaintenance
 import Partitions
 import Platform
 
-/// Has the copies of one loop's partitions fetch what is about to be compacted, and remembers how far
-/// they have come; confined to that loop.
+/// Has the copies of one loop's partitions fetch the records that are about to be compacted, and
+/// tracks their progress; confined to that loop.
 ///
 /// Only a copy's own report counts, so a new leader begins at 0, and a copy that does not exist, or
-/// cannot be asked, holds compaction up for as long as its act lasts.
+/// cannot be asked, blocks compaction for as long as its act lasts.
 final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private final class Progress: @unchecked Sendable {

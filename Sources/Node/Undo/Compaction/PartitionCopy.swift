@@ -116,7 +116,7 @@ final class PartitionCopy: @unchecked Sendable {
         try await writer.settle()
     }
 
-    /// The copy gives way wherever a produce would have to wait.
+    /// The copy pauses whenever a produce would have to wait.
     private func checkSpace(on shard: isolated PartitionShard) throws(Delay) {
         if let failure = shard.refusal(by: partition, isMarker: false, false) {
             throw Delay(description: failure.message ?? "it takes no records")
@@ -124,7 +124,7 @@ final class PartitionCopy: @unchecked Sendable {
         guard !shard.environment.budget.isExhausted else {
             throw Delay(description: "the node is short of memory; raise memory.bytes")
         }
-        // What is left at the finish is bounded by the source's own limit.
+        // The remainder at the finish is bounded by the source's own limit.
         guard case .offset = goal,
             partition.log.producers.transactions.aborted.count >= TransactionState.maxAborted
         else { return }

@@ -14,7 +14,7 @@ import Platform
 final class ShardCopies: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     private static let readBytes = 1 << 20
-    /// So many copies take a step at the same time.
+    /// How many copies take a step at the same time.
     private static let maxRunning = 4
     private static let retryInterval = Int64.milliseconds(250)
 
@@ -24,7 +24,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
     private let limiter: LogLimiter
     /// By Raft group, the copies that this loop leads and that were asked for something.
     private var copies: [UInt64: PartitionCopy] = [:]
-    /// Those that are queued, take a step, or wait to retry.
+    /// The copies that are queued, take a step, or wait to retry.
     private var active: Set<ObjectIdentifier> = []
     private var queue = Queue<(copy: PartitionCopy, failures: Int)>()
     private var running = 0
@@ -127,7 +127,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
                 try await copy.step(on: shard)
                 queue.append((copy, 0))
             } catch {
-                // An election explains the first few.
+                // An election explains the first few failures.
                 if failures >= 20 { warn(of: partition, error, in: shard.environment) }
                 _ = loop.schedule(after: Self.retryInterval) { [weak self] in
                     self?.enqueue(copy, failures: failures + 1)

@@ -60,7 +60,7 @@ actor BucketEraser: LoopActor {
 
     private var bucket: Bucket { storage.bucket }
 
-    /// Those of the acts that are erased from the bucket; it forgets any that `undo` no longer has.
+    /// Returns the acts that are erased from the bucket, and forgets any that `undo` no longer has.
     func erasedActs(in undo: UndoState) -> Set<Int64> {
         erased = erased.filter { undo[$0] != nil }
         return erased
@@ -199,7 +199,7 @@ actor BucketEraser: LoopActor {
 
     // MARK: Plans
 
-    /// What a purge of the act does to the bucket.
+    /// Describes the effect of a purge of the act on the bucket.
     func consequences(of act: UndoAct, isTiered: Bool) async -> [String] {
         do throws(ObjectStoreError) {
             let roots = try await bucket.intactPoints()

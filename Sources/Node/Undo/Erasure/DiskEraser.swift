@@ -55,7 +55,7 @@ actor DiskEraser: LoopActor {
         return remarks
     }
 
-    /// What a purge of the acts would find in the quarantine.
+    /// Reports what a purge of the acts would find in the quarantine.
     func survey(_ ids: [Int64]) async -> Remarks {
         let image = node.cluster.image
         var remarks = Remarks()

@@ -48,7 +48,7 @@ package struct Eraser: NodeCallHandler {
         calls.register(self)
     }
 
-    /// Sentences for what a purge of the act would take along, or could not reach.
+    /// Returns sentences about what else a purge of the act would delete, or could not reach.
     func consequences(of act: UndoAct, isTiered: Bool) async -> [String] {
         var sentences: [String] = []
         if case .compaction = act.kind {
@@ -91,7 +91,7 @@ package struct Eraser: NodeCallHandler {
 
     private func eraseEverywhere(_ ids: [Int64]) async -> Remarks {
         let image = cluster.image
-        // Read first: a replica may have downloaded records from an object before that went.
+        // Read first: a replica may have downloaded records from an object before that was deleted.
         let erased = await bucket?.erasedActs(in: image.undo) ?? []
         var remarks = Remarks()
         for (node, response) in await askAll(.disk(acts: ids)) {
@@ -101,7 +101,7 @@ package struct Eraser: NodeCallHandler {
                     ?? Remarks("node \(node) \(reason)", for: ids)
             )
         }
-        // No node takes an act for erased that this one does not know.
+        // No node reports an act as erased unless this node knows the act.
         let due = ids.filter { remarks.byAct[$0] == nil && !erased.contains($0) }
             .compactMap { cluster.image.undo[$0] }
         if let bucket {

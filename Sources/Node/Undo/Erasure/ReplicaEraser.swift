@@ -112,7 +112,7 @@ final class ReplicaEraser: @unchecked Sendable {
         on shard: isolated PartitionShard
     ) async throws {
         let (log, directory) = (partition.log, segment.files.directory)
-        // It must leave producers their space.
+        // The rewrite must leave space for producers.
         let needed =
             log.estimatedBytes(from: start) - log.estimatedBytes(from: segment.nextOffset)
             + shard.environment.wal.fileBytes

@@ -7,7 +7,7 @@ import Platform
 
 /// Finds a topic's files that no running replica accounts for, the quarantine's too; blocks.
 struct StrayFiles: Sendable {
-    /// What is looked for.
+    /// The topic and records to look for.
     struct Subject: Sendable {
         let topicID: KafkaUUID
         /// The names that its directories may have, for those that have lost their topic id.
@@ -69,7 +69,8 @@ struct StrayFiles: Sendable {
         files.exists(directory) ? try files.list(directory).sorted() : []
     }
 
-    /// The topic's directories in `topics`, but for the running replicas'; their removal is durable.
+    /// Returns the topic's directories in `topics`, except the running replicas'; makes earlier
+    /// removals durable.
     func leftDirectories(of subject: Subject, running: Set<TopicPartition>) throws -> [String] {
         var found = Findings()
         try search(topics, for: subject, except: running, &found)
@@ -121,7 +122,7 @@ struct StrayFiles: Sendable {
     func removeQuarantined(_ directories: [String]) throws {
         defer { quarantine.measure() }
         for directory in directories {
-            // The topic id goes last: without it, a crash would leave files that are nobody's.
+            // The topic id is removed last, or a crash would leave files that belong to no topic.
             let identity = PartitionDirectory(path: directory, files: files).identityPath
             for path in try list(directory).map({ "\(directory)/\($0)" }) where path != identity {
                 try files.removeTree(path)

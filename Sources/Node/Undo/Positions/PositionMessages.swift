@@ -4,7 +4,7 @@ import Coordinators
 import KafkaProtocol
 import NodeCore
 
-/// What ``SavedPositions`` asks of a node's group coordinators.
+/// A request of ``SavedPositions`` to a node's group coordinators.
 enum PositionRequest: Sendable, BinaryCodable {
     /// To all nodes, unless it names a group.
     case list(group: String?)
@@ -49,7 +49,8 @@ enum PositionRequest: Sendable, BinaryCodable {
     ]).ignoringTrailingBytes
 }
 
-/// What the coordinator of one partition of `__consumer_offsets` responds; a node sends a list of them.
+/// The response of the coordinator of one partition of `__consumer_offsets`; a node sends a list of
+/// them.
 struct PositionResponse: Sendable, BinaryCodable {
     let partition: Int32
     var failure: MetadataError?

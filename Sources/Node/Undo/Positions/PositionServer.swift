@@ -10,7 +10,8 @@ import ShareDelivery
 
 /// Serves the calls of ``SavedPositions`` with the group coordinators that this node leads.
 ///
-/// Only those that confirm their leadership respond, so the caller can tell which are missing.
+/// Only coordinators that confirm their leadership respond, so the caller can detect which are
+/// missing.
 struct PositionServer: NodeCallHandler {
     private typealias Leader = CoordinatorLeader<GroupDriver>
 
@@ -19,9 +20,9 @@ struct PositionServer: NodeCallHandler {
         request: PositionRequest.layout,
         response: [PositionResponse].layout.ignoringTrailingBytes
     )
-    /// For this node's image to show what the caller's does.
+    /// How long to wait for this node's image to catch up with the caller's.
     private static let imageTimeout = Int64.seconds(2)
-    /// Of the acts in one response, which has the latest of each coordinator.
+    /// The size limit for the acts in one response, which has the latest acts of each coordinator.
     private static let maxListBytes = 4 << 20
 
     let cluster: ClusterState

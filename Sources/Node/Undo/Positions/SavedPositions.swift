@@ -43,7 +43,7 @@ extension GroupAct {
     fileprivate var number: Int64 { id.split(separator: ".").last.flatMap { Int64($0) } ?? -1 }
 }
 
-/// What the undo of a ``GroupAct`` would do.
+/// The changes that the undo of a ``GroupAct`` would make.
 struct GroupUndo: Sendable {
     struct Change: Sendable {
         var topic: String
@@ -120,9 +120,10 @@ package struct SavedPositions: Sendable {
         )
     }
 
-    /// Gives the act's kept topic its positions under the name; whether every coordinator has.
+    /// Gives the act's kept topic its positions under the name; returns whether every coordinator
+    /// did.
     ///
-    /// A deleted topic gets those that were saved, and a compaction's copy those of its source.
+    /// A deleted topic gets the saved positions, and a compaction's copy those of its source.
     func restore(_ act: UndoAct, as name: String) async -> Bool {
         await send(.restore(act: act.id, name: name)).isComplete
     }
@@ -142,7 +143,8 @@ package struct SavedPositions: Sendable {
         return response
     }
 
-    /// One response per coordinator, by partition; complete if all have responded without a problem.
+    /// Returns one response per coordinator, by partition; complete if all have responded without
+    /// an error.
     ///
     /// All nodes are asked, since this one's view of the leaders may be out of date.
     private func send(

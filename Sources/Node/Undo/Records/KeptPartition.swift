@@ -6,7 +6,7 @@ import LogStorage
 import Mirroring
 import NodeCore
 
-/// What a partition's leader has of its records.
+/// A leader's report on the records that its partition has.
 package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     /// The records that one act has hidden, whether the log still has them or not.
     package struct Hidden: Sendable, Equatable {
@@ -25,7 +25,7 @@ package struct KeptPartition: Sendable, Equatable, BinaryCodable {
     package var hasDroppedEarly = false
     package var hasOpenTransactions = false
     package var isTiered = false
-    /// The link that has last written it, or zero.
+    /// The link that last wrote the partition, or zero.
     package var linkID = KafkaUUID.zero
 
     package static let layout = Layout(
@@ -55,7 +55,8 @@ extension KeptPartition {
             offsets: start.rawValue..<end.rawValue,
             bytes: Int64(log.estimatedBytes(of: start..<end))
         )
-        // A shortened retention goes on hiding past later acts, whose undo brings none of that back.
+        // A shortened retention keeps hiding records past later acts, whose undo brings none of
+        // them back.
         var first = Offset.zero
         for entry in log.hidden.entries {
             let own = entry.offsets.clamped(to: first..<Offset(.max))

@@ -62,7 +62,8 @@ package struct KeptRecords: NodeCallHandler {
         return true
     }
 
-    /// Per topic, what this node's disk holds only for acts: kept topics whole, and hidden records.
+    /// Per topic, the bytes that this node's disk holds only for acts: whole kept topics, and
+    /// hidden records.
     func localBytes() async -> [KafkaUUID: Int] {
         var all: [KafkaUUID: Int] = [:]
         for shard in cluster.shards {
@@ -78,7 +79,7 @@ package struct KeptRecords: NodeCallHandler {
             let (log, configuration) = (partition.log, partition.configuration)
             guard configuration.undo.isKept || !configuration.undo.acts.isEmpty else { continue }
             var start = log.visibleStartOffset
-            // Also what the next check of retention would have deleted, had it not to hide it.
+            // Includes the records that the next retention check will hide instead of deleting.
             if configuration.undo.retention != nil, configuration.hasOwnRetention {
                 start = log.visibleStart(
                     retainingBytes: configuration.retentionBytes,
@@ -92,7 +93,7 @@ package struct KeptRecords: NodeCallHandler {
         return all
     }
 
-    /// By Raft group, what the leaders that respond say.
+    /// Returns the reports of the leaders that respond, by Raft group.
     private func ask(
         _ partitions: [MetadataImage.Partition],
         revealing acts: [Int64]
