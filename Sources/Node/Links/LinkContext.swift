@@ -5,7 +5,7 @@ import KafkaProtocol
 import NodeCore
 import Platform
 
-/// What the parts of the link service work with, all on the first event loop.
+/// The dependencies that the parts of the link service share, all on the first event loop.
 struct LinkContext: Sendable {
     let cluster: ClusterState
     let cache: MetadataCache

@@ -2,14 +2,14 @@ import ClusterMetadata
 import KafkaWire
 import Synchronization
 
-/// What the metadata leader's work on each link has run into, for the status and the health.
+/// The issues that the metadata leader has found per link, for the status and the health.
 final class LinkIssues: Sendable {
     struct Entry: Sendable {
         var ofFollower: [String] = []
         var ofCutOver: [String] = []
-        /// Of the last round that the source answered.
+        /// The differences in the last round to which the source responded.
         var differences: [Difference]?
-        /// When the source last answered a whole round, in milliseconds since 1970.
+        /// When the source last responded to a whole round, in milliseconds since 1970.
         var followedAt: Int64?
 
         var issues: [String] { ofCutOver + ofFollower }

@@ -6,13 +6,13 @@ import Synchronization
 final class LinkMetrics: Sendable {
     struct Reading: Sendable {
         let link: String
-        /// `nil` while that of a partition is not known.
+        /// `nil` while any partition's lag is unknown.
         let lag: Int64?
         let partitionsWithUnknownLag: Int
         /// In milliseconds since 1970, of the partition that has waited longest.
         let lastContact: Int64?
         var delayedPartitions = 0
-        /// The rest only on the metadata leader.
+        /// The remaining fields are set only on the metadata leader.
         var topics: [(state: String, count: Int)] = []
         var followedAt: Int64?
         var issues: Int?
@@ -82,6 +82,6 @@ final class LinkMetrics: Sendable {
 }
 
 extension [Int64?] {
-    /// Of times; `nil` if there is none, or one is not known.
+    /// The oldest of the times; `nil` if there is none, or one is unknown.
     var oldest: Int64? { contains(nil) ? nil : compactMap { $0 }.min() }
 }

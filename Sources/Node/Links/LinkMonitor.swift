@@ -11,14 +11,14 @@ import Synchronization
 /// On every node: turns the state of the partitions that it leads into health, metrics and failures.
 final class LinkMonitor: Sendable {
     private static let maxConditions = 10
-    /// A source that is silent for so many milliseconds is reported, even without an error.
+    /// A source that is unresponsive for this many milliseconds is reported, even without an error.
     private static let maxSilence: Int64 = 30_000
 
     /// A check reads every partition, so while nothing changes a node with many checks less often.
     private static let pausePerPartition = Int64.milliseconds(2)
     private static let longestPause = Int64.seconds(5)
 
-    /// What a check must not wait to see.
+    /// The changes that trigger a check without delay.
     private struct Changes: Equatable {
         let mirrors: Int
         let metadata: UInt64
@@ -53,7 +53,7 @@ final class LinkMonitor: Sendable {
     /// Returns the number of mirrors that this node leads.
     private func check(isLeader: Bool) async -> Int {
         let local = context.mirrors.local
-        // First: a status from before a topic was resumed must not fail it again.
+        // Read the image first: a status from before a topic was resumed must not fail it again.
         let image = context.image
         let byLink = Dictionary(grouping: await local.statuses(in: image), by: \.linkID)
         var (readings, shares): ([LinkMetrics.Reading], [KafkaUUID: Double]) = ([], [:])
@@ -111,12 +111,12 @@ final class LinkMonitor: Sendable {
         context.connector.setShares(shares)
         metrics.set(readings)
         publish(conditions)
-        // What is not recorded now is found again by the next check.
+        // A failure that is not recorded now is found again by the next check.
         for (topic, reason) in failures { try? await context.fail(topic, because: reason) }
         return byLink.values.reduce(0) { $0 + $1.count }
     }
 
-    /// Since when partitions that should be copied have not heard from the source.
+    /// Reports since when partitions that should be copied have had no response from the source.
     private func silence(of fetched: [MirrorStatus]) -> [String] {
         let overdue = context.loop.clock.wallMilliseconds - Self.maxSilence
         let unresponsive = fetched.filter {
@@ -130,7 +130,7 @@ final class LinkMonitor: Sendable {
     private static func pause(of topics: [MirroredTopic], lastContact time: Int64?) -> [String] {
         let paused = topics.filter { $0.stateName == "paused" }
         guard let link = paused.first?.link else { return [] }
-        // Of single topics, the time would be that of the others.
+        // If only some topics are paused, the last contact would be that of the other topics.
         let subject =
             link.state == .paused
             ? "it is paused, so its lag is unknown; \(lastContact(time))"
@@ -165,7 +165,7 @@ final class LinkMonitor: Sendable {
 }
 
 extension MirrorStatus {
-    /// Of a partition whose topic is fetched.
+    /// Why the partition's topic must fail; valid only for a topic that is fetched.
     var reasonToFail: String? {
         guard phase == .awaitingFollow else { return failure?.description }
         guard logStart < logEnd else {

@@ -88,7 +88,8 @@ package actor LinkService: LoopActor, LinkBackend {
         schedule()
     }
 
-    /// The metadata service keeps its observers, and this one keeps the metadata service.
+    /// Holds the service weakly, since the metadata service retains its observers and this service
+    /// retains it.
     private struct Watch: MetadataObserver {
         weak var service: LinkService?
 

@@ -30,11 +30,11 @@ extension PlantedMistake {
     package static let cutNotAwaited = Self()
     /// A share group's state is imported before the mirrors have its dead letters and outputs.
     package static let deliveriesOutrunOutputs = Self()
-    /// Only the start offsets of share groups follow, and nothing says so.
+    /// Only the start offsets of share groups follow, and no difference reports that.
     package static let settledRangesNotCarried = Self()
     /// A share group that goes back on the source stays where it is here.
     package static let shareRewindNotFollowed = Self()
-    /// The configuration of groups does not follow, and nothing says so.
+    /// The configuration of groups does not follow, and no difference reports that.
     package static let groupConfigsNotFollowed = Self()
     /// An operator's denial of Write to everybody is taken for a fence, and is not copied.
     package static let denialTakenForFence = Self()

@@ -142,7 +142,7 @@ struct LinkAdmin {
     /// Also tries failed topics again, cancels a promotion that is still draining, and has promoted
     /// topics copied anew that were deleted here.
     private func resume(_ link: ClusterLink, _ patterns: [String]?) async throws {
-        // Only by its full name: it may have been deleted for good.
+        // A released topic is resumed only by its full name: its deletion may have been deliberate.
         let released = (patterns ?? []).filter { context.image.links.hasReleased($0, from: link) }
         let others = patterns?.filter { !released.contains($0) }
         let selected =

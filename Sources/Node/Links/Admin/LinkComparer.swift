@@ -7,7 +7,7 @@ import Platform
 struct LinkComparer {
     struct Result {
         var differences: [Difference]
-        /// All that the link's login sees on the source; `nil` if it was not listed.
+        /// All topics that the link's login sees on the source; `nil` if they were not listed.
         var sourceTopics: [String]?
         var sourceGroups: [String]?
 
@@ -53,7 +53,7 @@ struct LinkComparer {
         }
     }
 
-    /// What a status has beside the link's state and lag.
+    /// Returns the members that a status has besides the link's state and lag.
     func statusMembers(
         _ reports: ClusterMirrors.Reports,
         for audience: LinkAudience
@@ -77,7 +77,8 @@ struct LinkComparer {
         ]
     }
 
-    /// Without the source: what the last round and the mirrors have seen, and since when they are blind.
+    /// Compares without the source, from what the last round and the mirrors saw, and says since
+    /// when that is unknown.
     func lastKnown(
         of topics: [MirroredTopic],
         _ reports: ClusterMirrors.Reports,

@@ -10,7 +10,7 @@ struct LinkStatus {
     let topics: [MirroredTopic]
     let reports: ClusterMirrors.Reports
 
-    /// In offsets; `nil` while that of a partition is not known.
+    /// Returns the lag in offsets; `nil` while any partition's lag is unknown.
     func lag(of topics: [MirroredTopic]) -> Int64? {
         let lags = topics.filter(\.mirror.isReadOnly).flatMap(\.partitions).map {
             reports.partitions[$0]?.lag
@@ -130,7 +130,7 @@ extension MirroredTopic {
 }
 
 extension PromotionResult {
-    /// Offsets that are on the source alone; `nil` unless it told all its ends at the promotion.
+    /// Offsets that are only on the source; `nil` unless it reported all its ends at the promotion.
     var lost: Int64? {
         guard partitions.allSatisfy({ $0.sourceEnd >= 0 }) else { return nil }
         return partitions.map { max(0, $0.sourceEnd - $0.offset) }.saturatedSum
@@ -162,6 +162,6 @@ extension JSONValue {
 }
 
 extension [Int64] {
-    /// Of the numbers above zero; a source may name any offset.
+    /// The sum of the positive numbers, which saturates because a source may report any offset.
     var saturatedSum: Int64 { reduce(0) { $0 + Swift.min(Swift.max(0, $1), .max - $0) } }
 }

@@ -6,7 +6,7 @@ import KafkaProtocol
 import NodeCore
 import Platform
 
-/// Says what a promotion would do and what stands in its way, and begins it.
+/// Describes what a promotion would do and what blocks it, and begins it.
 struct PromotionPlan {
     private enum Outcome {
         case planned, promoting, promoted, cancelled
@@ -14,7 +14,7 @@ struct PromotionPlan {
 
     private struct Findings {
         var compared = LinkComparer.Result(differences: [])
-        /// Those of the differences that keep it from beginning.
+        /// The differences that keep the promotion from beginning.
         var obstacles: [Difference] = []
     }
 
@@ -72,7 +72,7 @@ struct PromotionPlan {
             throw ConsoleError(409, "nothing was promoted: \(obstacles)")
         }
         if !isDryRun, options.isFromEarlierRelease { try refuseOldFence(among: findings) }
-        // While writers wait, nothing comes before the beginning.
+        // Behind a fence, writers are waiting, so the promotion begins before anything else.
         var terms = isFenced ? try await begin(open, isWholeLink: isWholeLink) : nil
         let reports = await context.mirrors.ask(.status, of: link)
         if isForced, !open.isEmpty {
@@ -92,7 +92,8 @@ struct PromotionPlan {
         return json(of: topics, findings, reports, outcome)
     }
 
-    /// The fence of release 0.3.0 has no mark, so it would follow and shut the moved writers out.
+    /// The fence of release 0.3.0 has no mark, so it would be copied and lock out the writers that
+    /// have moved.
     private func refuseOldFence(among findings: Findings) throws {
         let frozen = findings.compared.differences.filter {
             $0.kind == .acl && $0.name == AclDifferences.frozenName
@@ -181,7 +182,7 @@ struct PromotionPlan {
             return accepted.isSubset(of: terms?.accepted ?? [])
         }
         guard isForced || !isRunning else { return nil }
-        // The time also tells the promotions of a link apart, whatever the nodes' clocks say.
+        // The time also distinguishes the promotions of a link, whatever the nodes' clocks say.
         let time = max(context.loop.clock.wallMilliseconds, (current.last?.startedAt ?? 0) &+ 1)
         let promotion = Promotion(startedAt: time, isForced: isForced)
         let terms = PromotionTerms(
@@ -208,7 +209,8 @@ struct PromotionPlan {
             return isPromoted ? .promoted : .cancelled
         }
         guard !ids.isEmpty else { return .promoted }
-        // This node must have applied the beginning, or it would take the old states for the end.
+        // This node must have applied the start of the promotion, or it would mistake the old
+        // states for its result.
         guard options.waitMilliseconds > 0,
             (try? await context.cluster.metadata.linearizableImage()) != nil
         else { return .promoting }

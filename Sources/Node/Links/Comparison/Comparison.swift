@@ -5,16 +5,17 @@ import Platform
 struct Comparison: Sendable {
     struct Findings {
         var differences: [Difference] = []
-        /// Those of them that stand for a part which has failed.
+        /// The differences that stand for a part that could not be compared.
         var unknown: [Difference] = []
 
-        /// Keeps what was known of the kinds that have failed: the source may be going down.
+        /// Keeps the earlier differences of the kinds that failed, since the source may be going
+        /// down.
         func replacing(_ earlier: [Difference]) -> [Difference] {
             let (failed, ids) = (Set(unknown.map(\.kind)), Set(differences.map(\.id)))
             return differences + earlier.filter { failed.contains($0.kind) && !ids.contains($0.id) }
         }
 
-        /// What a status and the health complain of.
+        /// The differences that the status and the health report.
         var issues: [String] {
             // While the source is in use, these kinds are always a little behind.
             let moving: Set<StateKind> = [.positions, .deliveryState, .schemas]
@@ -29,15 +30,16 @@ struct Comparison: Sendable {
         }
     }
 
-    /// In the order in which they follow.
+    /// In the order in which they are applied.
     private let parts: [any FollowedState]
 
     init(_ context: LinkContext) {
         parts = [
-            // A denial is here before the topic that it protects, and a user's ACLs before the user.
+            // A denial is copied before the topic that it protects, and a user's ACLs before the
+            // user.
             FollowedAcls(), FollowedUsers(), FollowedQuotas(), FollowedSubscriptions(),
             TopicFollowing(), TopicConfigs(), RecordFollowing(), ProducerListing(), LinkListing(),
-            // A group's configuration is here before its first job.
+            // A group's configuration is copied before its first job.
             FollowedSchemas(), FollowedGroupConfigs(on: context.loop),
             FollowedPositions(on: context.loop), FollowedDeliveries(on: context.loop),
         ]
@@ -90,7 +92,7 @@ extension FollowedState {
         return differences.filter { $0.resolution != .waiting } + remaining
     }
 
-    /// An error that may pass is waited for, unless the operator has accepted not to know.
+    /// A transient error is waited out, unless the operator has accepted that the state is unknown.
     fileprivate func unknown(because error: any Error, in scope: ComparisonScope) -> Difference {
         let isAccepted = scope.accepted.contains("\(kind.rawValue):\(Difference.wholeKind)")
         return Difference(

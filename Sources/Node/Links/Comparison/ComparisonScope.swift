@@ -3,7 +3,7 @@ import KafkaClient
 import KafkaProtocol
 import Synchronization
 
-/// What one comparison covers, with the readings that its parts share.
+/// The scope of one comparison, with the readings that its parts share.
 struct ComparisonScope: Sendable {
     enum Occasion: Sendable {
         /// The link does not exist yet, so it has no topics.
@@ -12,9 +12,9 @@ struct ComparisonScope: Sendable {
         case round
         /// An operator asks what a cut-over would not carry; the source may still be in use.
         case cutOver
-        /// The source stands still and writers wait, so this is exact, complete and quick.
+        /// The source is idle and writers wait, so this comparison is exact, complete and quick.
         case lastStep
-        /// The other direction: what this cluster has got since the promotion.
+        /// The other direction: the changes on this cluster since the promotion.
         case copyBack
     }
 
@@ -22,13 +22,13 @@ struct ComparisonScope: Sendable {
     let link: ClusterLink
     let source: SourceCluster
     let occasion: Occasion
-    /// Those of the cut-over, or all of the link's; in any state.
+    /// The topics of the cut-over, or all of the link's; in any state.
     var topics: [MirroredTopic]
     /// Whether `topics` are all that the link has left to cut over.
     let isWholeLink: Bool
     /// The ids of the differences that the operator has accepted.
     let accepted: Set<String>
-    /// All that the source listed when the comparison began.
+    /// All topics that the source listed when the comparison began.
     let sourceTopics: [SourceTopic]
     /// Only a round shares readings: it may be a little behind, and the next one makes up for that.
     private let shared: RoundReadings?
@@ -58,10 +58,10 @@ struct ComparisonScope: Sendable {
             isWholeLink || all.allSatisfy { ids.contains($0.topic.id) || $0.mirror.isCommitted }
     }
 
-    /// Those of `topics` that are fetched, and that the source still has.
+    /// The `topics` that are fetched, and that the source still has.
     var continuedTopics: [MirroredTopic] { continued(among: topics.filter(\.isFetched)) }
 
-    /// Those that the source lists as the topics that were mirrored.
+    /// Returns the topics that the source still lists with the identity that was mirrored.
     func continued(among topics: [MirroredTopic], in later: [SourceTopic]? = nil) -> [MirroredTopic]
     {
         let listed = Dictionary((later ?? sourceTopics).map { ($0.name, $0) }) { first, _ in first }
@@ -92,7 +92,7 @@ struct ComparisonScope: Sendable {
         return await reports()
     }
 
-    /// A round lists them once.
+    /// Lists the source's groups, once per round.
     func sourceGroups() async -> SourceCluster.GroupListing {
         if let opening = await opening() { return opening.groups }
         return await source.groups()

@@ -3,7 +3,7 @@ import ClusterMetadata
 import Platform
 
 extension [Difference] {
-    /// At most `limit` and a few, the gravest first; the others are counted.
+    /// Returns at most `limit` differences, the gravest first, plus a few that count the others.
     func limited(to limit: Int) -> [Difference] {
         let ordered =
             filter { $0.stops && $0.resolution != .waiting }
@@ -12,7 +12,8 @@ extension [Difference] {
             + Array(ordered.dropFirst(limit)).counted(as: "more", "are not listed")
     }
 
-    /// What the audience may not know by name is counted, so that it still sees what stops it.
+    /// Differences that the audience may not see by name are counted, so that it still sees what
+    /// blocks it.
     func shown(to audience: LinkAudience) -> [Difference] {
         let hidden = filter { !audience.mayKnow($0.id) }
             .counted(as: "hidden", "need Describe on every topic and group")
@@ -21,7 +22,7 @@ extension [Difference] {
 
     var json: JSONValue { .array(map(\.json)) }
 
-    /// One for those with the same kind, effect and resolution.
+    /// Summarizes the differences, with one entry per kind, effect and resolution.
     private func counted(as name: String, _ predicate: String) -> [Difference] {
         func key(_ one: Difference) -> Difference {
             Difference(one.kind, name, one.effect, one.resolution, "")

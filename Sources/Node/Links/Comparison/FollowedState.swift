@@ -2,21 +2,25 @@ import ClusterMetadata
 
 /// Compares one kind of state with a link's source, and makes it follow.
 ///
-/// Following is comparing and then applying, so no command can have another idea of equal than the
-/// link. All that a part does may be done twice, also by a leader that is deposed and does not know.
+/// Following is comparing and then applying, so every command uses the same definition of equal as
+/// the link. Every step must be idempotent, also when run by a leader that does not know it is
+/// deposed.
 protocol FollowedState: Sendable {
     associatedtype Changes: Sendable
 
     var kind: StateKind { get }
-    /// What a cut-over risks if this state cannot be compared.
+    /// The risk to a cut-over if this state cannot be compared.
     var effectIfUnknown: Difference.Effect { get }
 
-    /// Changes nothing on either cluster. What `changes` would end has the resolution `waiting`.
+    /// Changes nothing on either cluster.
+    ///
+    /// A difference that `changes` would remove has the resolution `waiting`.
     func compare(
         in scope: ComparisonScope
     ) async throws -> (differences: [Difference], changes: Changes)
 
-    /// On the metadata leader. Returns those of the `waiting` differences that remain, and new ones.
+    /// Applies the changes, on the metadata leader; returns the `waiting` differences that remain,
+    /// and new ones.
     func apply(_ changes: Changes, in scope: ComparisonScope) async throws -> [Difference]
 
     /// Runs once the partitions are promoted and before writers are admitted, until it succeeds.

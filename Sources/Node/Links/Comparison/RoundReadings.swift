@@ -2,10 +2,10 @@ import KafkaClient
 import KafkaProtocol
 import Synchronization
 
-/// What the parts of one periodic round read only once; they run one after the other.
+/// The readings that the parts of one periodic round share; the parts run one after the other.
 final class RoundReadings: Sendable {
-    /// The reports are older than the list of groups, so it has every group that has passed one of
-    /// the source's log starts in them; see ``PendingStarts``.
+    /// The reports are older than the list of groups, so the list has every group that has passed a
+    /// source log start in the reports; see ``PendingStarts``.
     struct Opening: Sendable {
         let reports: [TopicPartition: MirrorReport]
         let groups: SourceCluster.GroupListing

@@ -6,9 +6,9 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// On the metadata leader: takes the topics of one promotion as far as they can go.
+/// On the metadata leader: advances the topics of one promotion as far as possible.
 ///
-/// The metadata holds the step, and each step may be repeated, so a new leader simply goes on.
+/// The metadata holds the step, and each step may be repeated, so a new leader simply continues.
 struct CutOver: Sendable {
     /// How long the last step waits for a source that may be gone.
     private static let lastLookTime = Int64.seconds(3)
@@ -49,7 +49,8 @@ struct CutOver: Sendable {
 
     /// Writers are admitted last, when every partition has forgotten the source's producers.
     private func commit() async throws -> [String] {
-        // A planned promotion expects nothing new, so its writers need not wait for both in turn.
+        // A planned promotion expects no new records, so the last check runs concurrently, and
+        // writers wait less.
         let early =
             promotion.isForced ? nil : Task(executorPreference: context.loop) { await lastLook() }
         let (reports, pending) = await promotePartitions()
@@ -97,7 +98,7 @@ struct CutOver: Sendable {
         }
     }
 
-    /// The source's ends, to tell what was left behind; empty unless it responds in time.
+    /// Reads the source's ends, to report what was left behind; empty unless it responds in time.
     private func lastLook() async -> [TopicPartition: SourceEnd] {
         let (found, done) = (Finding(), Signal())
         let timer = context.loop.schedule(after: Self.lastLookTime) { done.fire() }

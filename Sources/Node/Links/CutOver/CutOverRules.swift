@@ -24,7 +24,7 @@ struct CutOverRules {
         return (pending, differing)
     }
 
-    /// Of a topic all of whose partitions have reported their promotion.
+    /// Returns the result for a topic all of whose partitions have reported their promotion.
     static func result(
         of topic: MirroredTopic,
         reports: [TopicPartition: MirrorReport],

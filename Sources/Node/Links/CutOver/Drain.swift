@@ -7,7 +7,7 @@ import Platform
 
 /// The last step of a planned promotion that needs the source: writers are down while it runs.
 ///
-/// The source must stand still from before the comparison until after it.
+/// The source must take no writes from before the comparison until after it.
 struct Drain: Sendable {
     let context: LinkContext
     let follower: LinkFollower
@@ -76,7 +76,7 @@ struct Drain: Sendable {
         }
     }
 
-    /// Writers must not stay shut out for what waiting cannot end.
+    /// Writers must not stay locked out for a difference that waiting cannot resolve.
     private func cancel(for reasons: [Difference]) async throws -> Bool {
         guard let first = reasons.first, let terms else { return false }
         try await context.transition(topics, on: terms.cancelled(by: reasons)) { _ in .mirroring }

@@ -8,7 +8,7 @@ import NodeCore
 import Partitions
 import Platform
 
-/// What tells one record batch from another without its records.
+/// Identifies a record batch without its records.
 struct BatchFingerprint: Sendable, Equatable {
     /// The attribute of a batch that compaction has stamped with the time when its tombstones go.
     private static let deleteHorizon: Int16 = 0x40
@@ -32,7 +32,7 @@ struct BatchFingerprint: Sendable, Equatable {
 }
 
 extension BatchFingerprint {
-    /// Of the first batch of these records; `nil` without a whole header of format 2.
+    /// Reads the first batch of these records; `nil` without a whole header of format 2.
     init?(_ records: ByteSlice) {
         guard records.count >= RecordBatch.headerBytes, records[16] == 2 else { return nil }
         let base: Int64 = records.loadBigEndian(at: 0)
@@ -106,7 +106,8 @@ struct LastBatches: Sendable {
         return outcomes
     }
 
-    /// With one read for each shard; a batch that is only in the bucket, or has expired, has none.
+    /// Reads the last batches, with one read per shard; a batch that is only in the bucket, or has
+    /// expired, has no tail.
     private func tails(of reports: [MirrorReport]) async -> (tails: [Tail], unread: Outcomes) {
         let image = cluster.image
         var (tails, unread): ([Tail], Outcomes) = ([], [:])
@@ -210,7 +211,7 @@ struct LastBatches: Sendable {
         return fetches
     }
 
-    /// Each partition is asked for as many bytes as our batch has, which an equal one fits.
+    /// Each partition is asked for the size of the local batch, which is enough for an equal one.
     private func compare(
         _ tails: [Tail],
         at client: ClusterClient

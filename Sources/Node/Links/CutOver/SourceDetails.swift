@@ -6,7 +6,7 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// What only a Chronik source tells; see ``PrivateTag/cutOver``.
+/// Details that only a Chronik source reports; see ``PrivateTag/cutOver``.
 struct SourceDetails: Sendable {
     /// A broker that takes longer would save no time.
     private static let timeout = Int64.milliseconds(700)
@@ -32,7 +32,8 @@ struct SourceDetails: Sendable {
         }
         return !brokers.isEmpty
             && results.allSatisfy { result in
-                // It lists the brokers that are cut off too, which may still lead a partition.
+                // The response also lists brokers that are cut off, which may still lead a
+                // partition.
                 guard let response = try? result.get() else { return false }
                 return Set(response.brokers.map(\.brokerId)).isSubset(of: brokers)
                     && Self.details(in: response)?["writers_stopped"]?.boolValue == true

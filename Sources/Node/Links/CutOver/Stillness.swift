@@ -3,17 +3,18 @@ import KafkaWire
 import Platform
 import Synchronization
 
-/// Remembers since when the ends of a source have stood still, so that a plan and its promotion
-/// share one quiet period.
+/// Tracks since when a source's ends have not moved, so that a plan and its promotion share one
+/// quiet period.
 final class Stillness: Sendable {
-    /// The ends must stand still for so long, unless the source confirms that its writers have stopped.
+    /// The ends must not move for this long, unless the source confirms that its writers have
+    /// stopped.
     static let quietTime = Int64.seconds(1)
 
     private let seen = Mutex<[KafkaUUID: [TopicPartition: (end: Int64, since: Int64)]]>([:])
 
-    /// Takes ends that have just been read, and returns when the quiet period is over.
+    /// Records ends that have just been read, and returns when the quiet period is over.
     ///
-    /// A reading from then on must have the same. Both times are of the monotonic clock.
+    /// A reading after that time must have the same ends. Both times are of the monotonic clock.
     func note(_ ends: RecordDifferences.Ends, of link: KafkaUUID, at now: Int64) -> Int64 {
         seen.withLock { seen in
             var (own, latest) = (seen.removeValue(forKey: link) ?? [:], now - Self.quietTime)

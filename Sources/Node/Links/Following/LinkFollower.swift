@@ -8,13 +8,13 @@ import Platform
 
 /// On the metadata leader: brings a source's topics, rules and positions to this cluster.
 ///
-/// All that it does may be done twice, also by a leader that is deposed and does not know yet.
+/// Every step is idempotent, also when run by a leader that does not know yet that it is deposed.
 actor LinkFollower: LoopActor {
     nonisolated let loop: EventLoop
     nonisolated let comparison: Comparison
     private let context: LinkContext
     private var connection: (link: ClusterLink, source: SourceCluster)?
-    /// Those who wait for ``exclusively(_:)``; `nil` while nobody is in it.
+    /// The callers waiting for ``exclusively(_:)``; `nil` while no caller holds it.
     private var queue: [Signal]?
 
     init(_ context: LinkContext) {

@@ -4,9 +4,9 @@ import KafkaProtocol
 import NodeCore
 import Platform
 
-/// Has every node take a step on the partitions that it leads: one call each, however many they are.
+/// Has every node take a step on the partitions that it leads, with one call per node.
 struct ClusterMirrors: Sendable {
-    /// What the nodes that responded have reported.
+    /// The reports of the nodes that responded.
     struct Reports: Sendable {
         var partitions: [TopicPartition: MirrorReport] = [:]
         var issues: [String] = []

@@ -43,12 +43,12 @@ package struct MirrorCall: Sendable, Equatable, BinaryCodable {
 
 /// A mirrored partition as its leader sees it.
 struct MirrorReport: Sendable, Equatable, BinaryCodable {
-    /// What became of the call's step.
+    /// The outcome of the call's step.
     enum Outcome: Sendable, Equatable, BinaryCodable {
         case done
         /// To be tried again.
         case pending(String)
-        /// The partition is not what the source has.
+        /// The partition differs from the source's.
         case differs(String)
 
         static let layout = Layout<Self>(cases: [
@@ -72,11 +72,11 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
     var offsetsPerSecond: Int64 = 0
     var openTransactions: Int32 = 0
     var highestProducerID: Int64 = -1
-    /// By the promotion; the list may be cut.
+    /// The transactions that the promotion aborted; the list may be truncated.
     var aborted: [PromotionResult.AbortedTransaction] = []
     var abortedCount: Int32 = 0
     var outcome = Outcome.done
-    /// In milliseconds since 1970; `nil` if this leader has had none.
+    /// In milliseconds since 1970; `nil` if this leader has had no contact.
     var lastContact: Int64?
     /// -1 if it is not known.
     var sourceStart: Int64 = -1
@@ -137,7 +137,7 @@ struct MirrorReport: Sendable, Equatable, BinaryCodable {
 package struct NodeMirrorReport: Sendable, Equatable, BinaryCodable {
     var partitions: [MirrorReport] = []
     var issues: [String] = []
-    /// Of the metadata leader: see ``LinkIssues/Entry/followedAt``.
+    /// Set by the metadata leader: see ``LinkIssues/Entry/followedAt``.
     var followedAt: Int64?
 
     private static let base = Layout(

@@ -42,7 +42,7 @@ package struct PositionImporter: NodeCallHandler {
         response: .results(.anyErrorCode)
     )
     private static let maxCallBytes = 1 << 20
-    /// With the longest metadata, they still fit a call.
+    /// Even with the longest metadata, this many offsets fit into a call.
     private static let offsetsPerImport = 1_000
 
     private let cluster: ClusterState
@@ -91,7 +91,8 @@ package struct PositionImporter: NodeCallHandler {
         var (calls, bytes): ([[GroupImport]], Int) = ([], maxCallBytes)
         for whole in imports {
             for offsets in whole.offsets.batches(of: offsetsPerImport) {
-                // Two parts of a group in one call would find each other under way.
+                // Two parts of a group in one call would be in flight at the same time, and
+                // conflict.
                 if bytes >= maxCallBytes || calls.last?.last?.group == whole.group {
                     calls.append([])
                     bytes = 0
@@ -111,7 +112,7 @@ package struct PositionImporter: NodeCallHandler {
         return calls
     }
 
-    /// A code for each.
+    /// Returns an error code per import.
     private func send(_ imports: [GroupImport], to node: Int32) async -> [ErrorCode] {
         guard node != cluster.nodeID else { return await commitHere(imports) }
         guard node >= 0,

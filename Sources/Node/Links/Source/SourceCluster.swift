@@ -27,7 +27,7 @@ struct SourceEnd: Sendable, Equatable {
     let lastStable: Int64
 }
 
-/// What a link asks its source; none of it changes anything there.
+/// A link's read-only requests to its source.
 struct SourceCluster: Sendable {
     struct Group: Sendable, Equatable {
         let id: String
@@ -79,7 +79,7 @@ struct SourceCluster: Sendable {
         }
     }
 
-    /// Of every partition, or an error.
+    /// Returns the end of every partition, or throws.
     func ends(
         of partitions: [TopicPartition]
     ) async throws(ClientError) -> [TopicPartition: SourceEnd] {

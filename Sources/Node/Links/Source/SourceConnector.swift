@@ -38,7 +38,8 @@ final class SourceConnector: MirrorSources {
             let login = try await login(named: name, at: bootstrap)
             (settings.tls, settings.sasl) = (login.tls, login.sasl)
         }
-        // These are what the source has advertised to this login, as a client would use them anyway.
+        // The source has advertised these addresses to this login, so a client would use them
+        // anyway.
         let known = published.read { $0.links.brokers(of: link) }
             .map { SocketAddress(host: $0.host, port: $0.port) }
         // An address that the source no longer lists may be down, and take long to show it.

@@ -1,7 +1,7 @@
 import ClusterMetadata
 import Security
 
-/// Says in what the ACLs here differ from the source's, each difference under its principal.
+/// Describes how the ACLs here differ from the source's, each difference under its principal.
 struct AclDifferences {
     static let frozenName = "frozen"
 
@@ -12,7 +12,7 @@ struct AclDifferences {
 
     private var image: MetadataImage { rules.image }
 
-    /// What following ends.
+    /// Returns the differences that following will resolve.
     static func pending(missing: [AclBinding], revoked: [AclBinding]) -> [Difference] {
         let revocation = "was revoked on the source, and is still here"
         return named(missing.filter { !$0.isGrant }, .opens, .waiting, "is not copied yet")
@@ -87,7 +87,8 @@ struct AclDifferences {
             }
     }
 
-    /// Revoked copies that stay; one opens something if its principal may use one of the topics.
+    /// Revoked copies that stay; a copy has the effect `opens` if its principal may use one of the
+    /// topics.
     func staying(_ kept: [AclBinding], because reason: String) -> [Difference] {
         guard !kept.isEmpty else { return [] }
         let users = Set(rules.copies.filter { $0.isGrant && covers($0) }.map(\.principal))
@@ -163,7 +164,7 @@ struct AclDifferences {
         )
     }
 
-    /// What applications would notice if they went back to the source.
+    /// The differences that applications would notice if they went back to the source.
     var goingBack: [Difference] {
         func concerns(_ acl: AclBinding) -> Bool {
             rules.concernsLink(acl) && (acl.resourceType != .topic || covers(acl))

@@ -27,7 +27,7 @@ struct AclRules {
             .subtracting(own.map(\.topic.name))
     }
 
-    /// Those of the source's ACLs that the link answers for.
+    /// Returns the source's ACLs that the link is responsible for.
     func selected(from source: [AclBinding]) -> [AclBinding] {
         let isOnlyLink = source.allSatisfy { $0.principal != login || $0.servesLink }
         return source.filter { acl in
@@ -38,15 +38,16 @@ struct AclRules {
                 return false
             }
             #endif
-            // What lets the link read the source is of no use here, and would cover later topics.
+            // The grants that let the link read the source are of no use here, and would cover
+            // later topics.
             if isOnlyLink, acl.principal == login, acl.isGrant, acl.prefix != nil { return false }
             return concernsLink(acl) && !(acl.isForOneTopic && promoted.contains(acl.resourceName))
         }
     }
 
-    /// The missing ACLs, those that deny first, and the grants that are held back.
+    /// Returns the missing ACLs, denials first, and the grants that are withheld.
     ///
-    /// What the source allows on its own topics must not open those of this cluster.
+    /// A grant on the source's own topics must not open this cluster's topics.
     func missing(of source: [AclBinding]) -> (acls: [AclBinding], withheld: [AclBinding]) {
         let all = selected(from: source).filter { !image.acls.contains($0) }
         let grants = all.filter(\.isGrant)
@@ -108,7 +109,7 @@ struct AclRules {
         case .topic: overlaps(acl, link.topics)
         case .group: overlaps(acl, link.groups)
         case .transactionalID: true
-        // Any other would give the source's administrators a say over this cluster.
+        // Any other cluster ACL would give the source's administrators control over this cluster.
         case .cluster: acl.operation == .idempotentWrite
         case .delegationToken, .user: false
         }
@@ -159,7 +160,7 @@ extension AclBinding {
         prefix.map { name.utf8.starts(with: $0.utf8) } ?? (name == resourceName)
     }
 
-    /// Whether a link needs no less; a login that has more is an application's too.
+    /// Whether a link's login needs this ACL; a login that has others is also an application's.
     fileprivate var servesLink: Bool {
         !isGrant || resourceType == .cluster || operation == .describe
             || operation == .describeConfigs || (resourceType == .topic && operation == .read)

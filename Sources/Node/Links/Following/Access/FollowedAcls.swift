@@ -7,7 +7,7 @@ import Security
 /// Brings the source's ACLs here, and removes those that it has revoked.
 struct FollowedAcls: FollowedState {
     struct Changes: Sendable {
-        /// Those that deny come first.
+        /// Denials come first.
         var missing: [AclBinding] = []
         var revoked: [AclBinding] = []
     }
@@ -73,7 +73,7 @@ struct FollowedAcls: FollowedState {
     func apply(_ changes: Changes, in scope: ComparisonScope) async throws -> [Difference] {
         var failure: MetadataError?
         do {
-            // No ACL that allows is copied while one that denies is missing.
+            // No grant is copied while a denial is missing.
             try await scope.commit(changes.missing.filter { !$0.isGrant }.map { .acl($0) })
             try await scope.commit(changes.missing.filter(\.isGrant).map { .acl($0) })
         } catch {

@@ -95,7 +95,7 @@ struct QuotaRules {
     let link: ClusterLink
     let image: MetadataImage
 
-    /// Those of the source that have another value here, or none.
+    /// Returns the source's quotas that have another value here, or none.
     func unequal(_ source: [SecurityRecord]) -> [SecurityRecord] { source.filter { !isEqual($0) } }
 
     func missing(of source: [SecurityRecord]) -> [SecurityRecord] {
@@ -118,7 +118,7 @@ struct QuotaRules {
         }
     }
 
-    /// Of the link's copies that the source no longer has.
+    /// Returns the removals of the link's copies that the source no longer has.
     func removals(of source: [SecurityRecord]) -> [SecurityRecord] {
         absent(from: source).filter { owner(of: $0) == link.id }
     }

@@ -15,7 +15,7 @@ final class FollowedUsers: FollowedState {
 
     let kind = StateKind.user
     let effectIfUnknown = Difference.Effect.opens
-    /// As last sent; the source sends and audits them again only after a change.
+    /// The keys as last sent; the source sends and audits them again only after a change.
     private let known = Mutex<UserKeys?>(nil)
 
     func compare(

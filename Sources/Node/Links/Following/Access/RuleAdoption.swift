@@ -2,9 +2,9 @@ import ClusterMetadata
 import KafkaClient
 import NodeCore
 
-/// Makes an old primary's rules and users its link's, where the new primary has the same.
+/// Transfers an old primary's rules and users to its link, where the new primary has the same.
 ///
-/// They were its own so far, which no link removes: a revocation would not reach the standby.
+/// No link removes a cluster's own rules, so a revocation would otherwise not reach the standby.
 struct RuleAdoption {
     /// Rules per command.
     static let batch = 500
@@ -13,7 +13,7 @@ struct RuleAdoption {
     let link: ClusterLink
     let source: SourceCluster
 
-    /// What the source refuses to list is left out; the link's status names that.
+    /// Anything that the source refuses to list is left out; the link's status reports that.
     func run() async throws {
         guard context.image.featureLevel >= .level4 else { return }
         let source = SourceRules(source)

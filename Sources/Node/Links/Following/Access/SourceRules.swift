@@ -11,7 +11,7 @@ import Security
 struct SourceAcls: Sendable {
     /// Without the fences of cut-overs.
     var known: [AclBinding]
-    /// Those with a resource, a pattern, an operation or a principal that does not exist here.
+    /// The ACLs with a resource, a pattern, an operation or a principal that does not exist here.
     var unknown: [(principal: String, isGrant: Bool)] = []
 
     init(_ listed: [AclBinding]) {
@@ -62,7 +62,8 @@ struct SourceRules: Sendable {
         return acls
     }
 
-    /// `unknown` are the keys of those that do not exist here; `nil` if the source has no quotas.
+    /// `unknown` are the quota keys that do not exist here; returns `nil` if the source has no
+    /// quotas.
     func quotas(
         at broker: Destination = .any
     ) async throws(ClientError) -> (known: [SecurityRecord], unknown: Set<String>)? {
@@ -170,12 +171,14 @@ struct SourceRules: Sendable {
 extension ComparisonScope {
     /// Whether the source still has a mirrored topic.
     ///
-    /// One that was set up anew has the same cluster id, and has not revoked what it lacks.
+    /// A source that was set up anew has the same cluster id, and a rule that it lacks was not
+    /// revoked.
     var isSourceContinued: Bool {
         AclRules.isContinued(context.image.topics(of: link), by: sourceTopics)
     }
 
-    /// The brokers that must all lack a rule before it goes: any one may have old metadata.
+    /// Returns the brokers that must all lack a rule before it is removed, since any one may have
+    /// old metadata.
     func witnesses() throws(LinkError) -> [Destination] {
         let brokers = source.client.routes.brokers.keys.sorted()
         guard !brokers.isEmpty else { throw LinkError("the source lists no broker") }

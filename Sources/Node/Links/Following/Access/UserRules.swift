@@ -30,7 +30,7 @@ struct UserRules {
 
     var copies: [String] { image.users.names.filter(isCopy) }
 
-    /// What every user may do by this cluster's own ACLs.
+    /// The grants to every user among this cluster's own ACLs.
     var commonGrants: [AclBinding] {
         ownGrants.filter { $0.principal == Principal(user: AclBinding.wildcard) }
     }
@@ -123,9 +123,9 @@ struct UserRules {
         }
     }
 
-    /// The credentials of this cluster's own users that are equal on the source.
+    /// Returns the credentials of this cluster's own users that are equal on the source.
     ///
-    /// An administrator stays its own: a deletion on one cluster must not lock it out of both.
+    /// An administrator is never adopted: a deletion on one cluster must not lock it out of both.
     func adoptable(from keys: UserKeys) -> [SecurityRecord] {
         let administrators = Set(ownGrants.filter { $0.resourceType == .cluster }.map(\.principal))
         return Self.byName(keys).sorted { $0.key < $1.key }.flatMap { name, credentials in
@@ -137,7 +137,8 @@ struct UserRules {
         }
     }
 
-    /// What applications would notice if they went back; `keys` only from a source that gives them.
+    /// Returns the differences that applications would notice if they went back; `keys` is `nil` if
+    /// the source gives none.
     func goingBack(to names: [String], keys: UserKeys?) -> [Difference] {
         var plan = Plan()
         let (listed, theirs) = (Set(names), keys.map(Self.byName) ?? [:])
@@ -176,7 +177,7 @@ struct UserRules {
                 && (!image.isReserved(user: name) || image.users.credentials(of: name).isEmpty))
     }
 
-    /// Each user's are sorted by mechanism, as they are stored.
+    /// Each user's credentials are sorted by mechanism, as they are stored.
     private static func byName(_ keys: UserKeys) -> [String: [ScramCredential]] {
         var all: [String: [ScramCredential]] = [:]
         for case .credential(let name, let credential) in keys.credentials {

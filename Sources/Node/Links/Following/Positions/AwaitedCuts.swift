@@ -11,7 +11,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
         var reached: (state: State, leaderless: [TopicPartition])?
         /// The ends of that cut.
         var ends: [TopicPartition: Int64] = [:]
-        /// Of the newest cut; empty if none waits any more.
+        /// The hold-ups of the newest cut; empty if no cut is waiting.
         var holdUps: [SourceCut.HoldUp] = []
         var reports: [TopicPartition: MirrorReport] = [:]
     }
@@ -37,7 +37,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
         entries.remove(at: (1..<Self.maxCount).min { gap($0) < gap($1) } ?? 1)
     }
 
-    /// For what has become untrue of the waiting states, as by a rewind.
+    /// Corrects the waiting states after they have become outdated, as by a rewind.
     func update(_ change: @Sendable (inout State) -> Void) {
         for place in entries.indices { change(&entries[place].state) }
     }

@@ -45,9 +45,10 @@ struct CutReader {
             }
     }
 
-    /// All but those whose open transactions are known to be undecided.
+    /// Returns the partitions except those whose open transactions are known to be undecided.
     ///
-    /// So a long one holds nothing back. A source hides the transactional ids that the link may not describe.
+    /// So a long transaction holds nothing back. A source hides the transactional ids that the link
+    /// may not describe.
     private func mayBeCommitting(_ partitions: [TopicPartition]) async -> Set<TopicPartition> {
         guard !partitions.isEmpty else { return [] }
         let producers = await openProducers(in: partitions)

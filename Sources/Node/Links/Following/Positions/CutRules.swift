@@ -9,7 +9,7 @@ struct CutRules {
         case end(Int64)
         /// A transaction below this end may have committed its offsets, and lack its marker here.
         case afterTransactions(below: Int64)
-        /// The source says so itself, so nobody writes to the partition.
+        /// The source itself reports no leader, so nobody writes to the partition.
         case leaderless
         case unknown(String)
 
@@ -29,16 +29,17 @@ struct CutRules {
     let link: ClusterLink
     let image: MetadataImage
 
-    /// Any topic may hold a group's output, but what the source gets after a promotion is nobody's.
+    /// Any topic may hold a group's output, except for records that the source gets after a
+    /// promotion.
     ///
-    /// A topic whose name is taken here is never copied, and a difference of its own says so.
+    /// A topic whose name is taken here is never copied, and a difference of its own reports that.
     func covers(_ topic: SourceTopic) -> Bool {
         if let known = mirror(named: topic.name) { return known.mirror.isReadOnly }
         return image.topic(topic.name) == nil && link.topics.selects(topic: topic.name)
             && !image.links.hasReleased(topic.name, from: link)
     }
 
-    /// At most one for each topic; the goals have been read again for `age` nanoseconds.
+    /// Returns at most one hold-up per topic; the goals have been reread for `age` nanoseconds.
     func holdUps(
         of topics: [SourceTopic],
         goals: [TopicPartition: Goal],
@@ -75,7 +76,7 @@ struct CutRules {
         _ end: Int64
     ) -> String? {
         guard let known, let report else { return "\(id) has no leader here" }
-        // A source that was cut writes other records at offsets that the mirror has.
+        // A source that was truncated writes other records at offsets that the mirror has.
         let hasFailed = if case .failed = known.mirror.state { true } else { false }
         if hasFailed || report.isBeingVerified, report.mirroredEnd > end {
             return "the copy of \(id) may have other records than the source"

@@ -76,7 +76,7 @@ actor FollowedPositions: LoopActor, FollowedState {
         var (progress, ends) = (Progress(reports: reading.reports), [TopicPartition: Int64]())
         if groups.contains(where: PositionRules(topics: topics).differs) {
             let cut = try await SourceCut(in: scope)
-            // A topic that is deleted on the source takes its offsets along.
+            // Deleting a topic on the source also deletes its offsets.
             (topics, ends) = (scope.continued(among: topics, in: cut.topics), cut.ends)
             progress = await awaitCut(cut, of: reading, in: scope)
             if let id = progress.reached?.leaderless.first { found.append(Self.notAwaited(id)) }

@@ -108,14 +108,15 @@ struct LocalCoordinators: Sendable {
         return Dictionary(results.joined().filter { $0.1 != .none }) { first, _ in first }
     }
 
-    /// A group is split only where a call ends, so its parts never find each other under way.
+    /// A group is split only at the end of a call, so its parts are never in flight at the same
+    /// time.
     static func calls(_ updates: [GroupUpdate], limit: Int = maxCallBytes) -> [[GroupUpdate]] {
         var (calls, bytes): ([[GroupUpdate]], Int) = ([[]], 0)
         for update in updates {
             var part: [GroupUpdate.Change] = []
             for (place, change) in update.changes.enumerated() {
                 part.append(change)
-                // As the record that it becomes, with the longest topic name.
+                // The size of the resulting record, assuming the longest topic name.
                 bytes += 300 + update.group.utf8.count + (change.new?.metadata.utf8.count ?? 0)
                 guard bytes >= limit || place == update.changes.count - 1 else { continue }
                 calls[calls.count - 1].append(GroupUpdate(of: update.group, use: update.use, part))

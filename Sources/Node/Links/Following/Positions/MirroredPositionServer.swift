@@ -22,7 +22,7 @@ package struct MirroredPositionServer: NodeCallHandler {
         request: PositionImport.layout,
         response: .results(.anyErrorCode)
     )
-    /// A response ends with the shard that passes this.
+    /// A response ends with the shard that exceeds this size.
     private static let maxResponseBytes = 4 << 20
 
     let cluster: ClusterState

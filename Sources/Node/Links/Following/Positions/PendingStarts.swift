@@ -5,8 +5,8 @@ import Platform
 
 /// The source's log starts that mirrors have yet to follow.
 ///
-/// They are read before the positions, so a group that had passed one is seen beyond it. While such
-/// a group is held back here, a failover needs the records from its position on.
+/// They are read before the positions, so a group that had passed a start is seen beyond it. While
+/// such a group is held back here, a failover needs the records from its position on.
 struct PendingStarts: Sendable {
     private var starts: [PartitionID: MirrorCall.Start] = [:]
 
@@ -32,7 +32,8 @@ struct PendingStarts: Sendable {
         self.init(of: scope.topics, reports: await scope.reportsBeforeGroups())
     }
 
-    /// How far each may be followed; `reading` has the positions here after the import.
+    /// Returns how far each start may be followed; `reading` has the positions here after the
+    /// import.
     func allowed(by reading: PositionReading) -> [MirrorCall.Start] {
         guard reading.local.unread.isEmpty else { return [] }
         let rules = PositionRules(topics: reading.topics)

@@ -50,7 +50,7 @@ struct PositionDifferences {
         return "\(here) in \(name) here, and \(there) on the source\(others)"
     }
 
-    /// What following ends.
+    /// The difference that following will resolve.
     var pending: Difference? {
         let places = unequal.filter { rules.follows(group.local, in: $0) }
         let skipping = places.first { isAhead(in: $0) || group.local.positions[$0] == nil }
@@ -60,7 +60,7 @@ struct PositionDifferences {
         }
     }
 
-    /// What is left of it after an import that the cut has limited.
+    /// Returns the part of ``pending`` that remains after an import that the cut has limited.
     func heldBack(by holdUp: SourceCut.HoldUp) -> Difference? {
         let places = rules.places(of: group).filter {
             rules.follows(group.local, in: $0)
@@ -89,7 +89,7 @@ struct PositionDifferences {
         }
     }
 
-    /// What the link leaves alone.
+    /// Returns the difference that the link leaves alone.
     func lasting(hasMembersOnSource: Bool) -> Difference? {
         let places = unequal.filter {
             guard let source = group.source[$0] else { return false }
@@ -113,7 +113,7 @@ struct PositionDifferences {
         )
     }
 
-    /// Since a promotion; `copy-back` carries offsets, but no deletion.
+    /// Positions deleted here since a promotion; `copy-back` carries offsets, but no deletion.
     var deletedHere: Difference? {
         let places = rules.places(of: group).filter { group.local.positions[$0] == nil }
         return places.first.map {

@@ -3,17 +3,17 @@ import Coordinators
 import KafkaProtocol
 import Platform
 
-/// What the metadata leader remembers of earlier rounds; without it positions only follow later.
+/// The metadata leader's memory of earlier rounds; losing it only delays the positions.
 struct PositionMemory {
     typealias Snapshot = [String: GroupPositions]
 
-    /// A group's commits here that the link has taken back.
+    /// A group's commits here that the link has overwritten.
     private struct Overwrites {
         var count: Int
         var last: Int64
     }
 
-    /// For so long a group is named whose commits were taken back twice.
+    /// How long a group is reported after its commits were overwritten twice.
     private static let overwriteTime = Int64.seconds(300)
 
     /// The last round's reading, with what the link has written since.
@@ -25,7 +25,7 @@ struct PositionMemory {
     /// The groups that have had positions on the source, and still have some on either side.
     var followed: Set<String> { Set(last.source.groups.keys) }
 
-    /// Those of a reading that has not been remembered yet.
+    /// Returns the groups of a reading that has not been remembered yet.
     func groups(of reading: PositionReading) -> [PositionRules.Group] {
         reading.groups.map { group in
             var group = group
@@ -87,9 +87,10 @@ struct PositionMemory {
         }
     }
 
-    /// Whether a mirror has skipped records that a group had yet to process at a cut, and has since.
+    /// Whether a mirror has skipped records that a group had not processed at a cut, but has
+    /// processed since.
     ///
-    /// Their outputs came after the cut, and the positions of the cut would not make them again.
+    /// Their outputs came after the cut, and the positions of the cut would not produce them again.
     func lacksInput(
         of snapshot: Snapshot,
         before ends: [TopicPartition: Int64],

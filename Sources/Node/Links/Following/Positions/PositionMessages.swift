@@ -26,9 +26,10 @@ package struct ShardPositions: Sendable, Equatable, BinaryCodable {
 
 /// Changes for a node's coordinators; the response has an error code i16 for each update.
 package struct PositionImport: Sendable, Equatable, BinaryCodable {
-    /// The state of its topics for which an import is made; the numbers are on the wire.
+    /// The topic state for which an import is made; the numbers are on the wire.
     ///
-    /// In any other it is refused, so one that is late cannot undo the work of the next step.
+    /// In any other state the import is refused, so a late one cannot undo the work of the next
+    /// step.
     enum Stage: UInt8, Sendable, BinaryCodable {
         case mirroring = 1
         case draining = 2

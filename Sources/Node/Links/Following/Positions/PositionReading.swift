@@ -15,16 +15,16 @@ struct PositionReading: Sendable {
     /// Only if a position differs.
     var reports: [TopicPartition: MirrorReport] = [:]
 
-    /// The groups that could be read on both sides, sorted; all of the source's counts as settled.
+    /// The groups that could be read on both sides, sorted; all source positions count as settled.
     var groups: [PositionRules.Group] {
         source.groups.sorted { $0.key < $1.key }.compactMap { id, positions in
             local[id].map { .init(id: id, source: positions, local: $0, settled: positions) }
         }
     }
 
-    /// Those whose positions mean the same here and on the source.
+    /// Returns the topics whose positions mean the same here and on the source.
     ///
-    /// Rounds go on reading the `earlier` topics during their failover, whose last step needs that.
+    /// Rounds keep reading the `earlier` topics during their failover, whose last step needs that.
     static func topics(in scope: ComparisonScope, earlier: [MirroredTopic]) -> [MirroredTopic] {
         let ids = Set(earlier.map(\.topic.id))
         let selected = scope.topics.filter { known in
@@ -64,8 +64,9 @@ struct PositionReading: Sendable {
         )
         let differing = groups.filter { $0.source != $0.local.positions }
         guard !differing.isEmpty else { return }
-        // Only a report that is younger than the positions shows that the source has deleted one,
-        // and not lost it with its records. A position advances by a report that follows its cut.
+        // Only a report that is newer than the positions shows that the source has deleted a
+        // position, rather than lost it with its records. A position advances by a report that
+        // follows its cut.
         let lacksPosition = differing.contains { group in
             group.local.positions.keys.contains { group.source[$0] == nil }
         }
@@ -74,7 +75,8 @@ struct PositionReading: Sendable {
 
     // MARK: Differences
 
-    /// What could not be read; an operator decides about it, but a promotion that has begun waits.
+    /// Returns differences for what could not be read; an operator decides on them, but a promotion
+    /// that has begun waits.
     func unknowns(in scope: ComparisonScope) -> [Difference] {
         func unknown(_ name: String, _ detail: String) -> Difference {
             let isAccepted = scope.accepted.contains("\(StateKind.positions.rawValue):\(name)")

@@ -4,10 +4,10 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// Decides where a group's positions on some mirrored topics go.
+/// Decides a group's new positions on some mirrored topics.
 ///
 /// A position is never beyond the source's, so going back needs no ``SourceCut``. It advances only
-/// to one whose cut is reached.
+/// to a position whose cut is reached.
 struct PositionRules {
     /// One group on both clusters.
     struct Group {
@@ -23,13 +23,13 @@ struct PositionRules {
     private var topics: [KafkaUUID: MirroredTopic] = [:]
     private let reports: [TopicPartition: MirrorReport]
 
-    /// Each report must be younger than the positions, or they are held back further than needed.
+    /// Each report must be newer than the positions, or they are held back further than needed.
     init(topics: [MirroredTopic], reports: [TopicPartition: MirrorReport] = [:]) {
         for topic in topics { self.topics[topic.topic.id] = topic }
         self.reports = reports
     }
 
-    /// `nil` for another topic's.
+    /// Returns `nil` for a partition of another topic.
     func name(of place: PartitionID) -> TopicPartition? {
         topics[place.topic].map { TopicPartition(topic: $0.topic.name, partition: place.index) }
     }

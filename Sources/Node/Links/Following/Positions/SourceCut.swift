@@ -5,23 +5,24 @@ import Platform
 
 /// The ends of a source's partitions, read after some state of its consumers.
 ///
-/// Mirrors that have reached the cut hold every output of the work that this state calls done. The
-/// state may then be imported: a failover repeats work, and skips none.
+/// Mirrors that have reached the cut hold every output of the work that this state records as done.
+/// The state may then be imported: a failover repeats work, and skips none.
 actor SourceCut: LoopActor {
     /// Why the mirrors have not reached a cut.
     struct HoldUp: Sendable, Equatable {
         let detail: String
-        /// Empty if following ends it.
+        /// Empty if following resolves it.
         var remedy = ""
     }
 
     nonisolated let loop: EventLoop
     /// As first read; without the partitions whose leaders did not respond.
     nonisolated let ends: [TopicPartition: Int64]
-    /// Those that the link mirrors or is to mirror, as the source listed them after the state.
+    /// The topics that the link mirrors or is to mirror, as the source listed them after the state
+    /// was read.
     nonisolated let topics: [SourceTopic]
     private let readAt: Int64
-    /// From the first reading of the goals to the last.
+    /// The time from the first reading of the goals to the last.
     private var age: Int64 = 0
     private var goals: [TopicPartition: CutRules.Goal]
 

@@ -9,7 +9,8 @@ typealias GroupPositions = [PartitionID: GroupOffset]
 
 /// The committed offsets of a source's groups on some mirrored topics.
 struct SourcePositions: Sendable {
-    /// Of the groups that could be read; one that is known to the link has an entry even without any.
+    /// The groups that could be read; a group known to the link has an entry even without
+    /// positions.
     var groups: [String: GroupPositions] = [:]
     var withMembers: Set<String> = []
     /// By group, why it could not be read.

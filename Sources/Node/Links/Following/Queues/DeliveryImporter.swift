@@ -45,7 +45,8 @@ struct DeliveryImporter: NodeCallHandler {
 
     // MARK: Reading
 
-    /// Of these groups, and of all share groups; a group whose coordinator is silent is left out.
+    /// Returns the use of these groups and of all share groups, omitting those whose coordinator
+    /// does not respond.
     func uses(of ids: [String]) async -> ShareGroupUses {
         var all = ShareGroupUses()
         guard carriesWholeState, hasCoordinators else {
@@ -133,9 +134,10 @@ struct DeliveryImporter: NodeCallHandler {
         return code ?? .coordinatorNotAvailable
     }
 
-    /// Reads the group's epoch before it sees that the topics are still mirrors.
+    /// Reads the group's epoch before checking that the topics are still mirrors.
     ///
-    /// If the coordinator then finds that epoch, no worker has come since, however late the import is.
+    /// If the coordinator then finds that epoch, no worker has joined since, however late the
+    /// import is.
     private func commitHere(_ asked: DeliveryImport) async -> ErrorCode {
         let id = asked.group
         guard let epoch = await groups.read(key: id, { $0.shares.epoch(of: id) }) else {

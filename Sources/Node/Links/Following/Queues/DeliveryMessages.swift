@@ -23,9 +23,9 @@ package struct DeliveryImport: Sendable, Equatable, BinaryCodable {
         .ignoringTrailingBytes
 }
 
-/// What coordinators say of the groups that a list of texts names, and of all their share groups.
+/// The coordinators' response about the requested groups, and about all their share groups.
 package struct ShareGroupUses: Sendable, Equatable, BinaryCodable {
-    /// Also for an id that is free.
+    /// Also has an entry for an unused id.
     var shareGroups: [String: ShareGroupUse] = [:]
     /// The ids that groups of other types have.
     var otherTypes: Set<String> = []

@@ -17,7 +17,8 @@ struct QueuePartition: Sendable {
 
     var agrees: Bool { local?.agrees(with: wanted, from: offsets.lowerBound) ?? false }
 
-    /// How many jobs the source would deliver that this cluster would not; `nil` if that is open.
+    /// How many jobs the source would deliver that this cluster would not; `nil` if that is
+    /// unknown.
     var skipped: Int64? { local?.settledCount(aheadOf: wanted, from: offsets.lowerBound) }
 
     func replacing(wanted: ShareProgress) -> Self {
@@ -28,9 +29,11 @@ struct QueuePartition: Sendable {
         Self(name: name, id: id, offsets: offsets, wanted: wanted, local: local)
     }
 
-    /// What may be imported if `verified` is the newest state whose outputs are mirrored.
+    /// Returns the state that may be imported if `verified` is the newest state whose outputs are
+    /// mirrored.
     ///
-    /// Without one the state only goes back, and a group that is new here begins at the log's start.
+    /// Without `verified` the state only goes back, and a group that is new here begins at the
+    /// log's start.
     func target(verified: ShareProgress?) -> ShareProgress {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .deliveriesOutrunOutputs { return wanted }
@@ -202,7 +205,8 @@ struct DeliveryRules {
         )
     }
 
-    /// What is settled there stays behind unless this ends, so it stops a cut-over.
+    /// The source's settlements are not carried over until this is resolved, so it blocks a
+    /// cut-over.
     func unknown(_ reason: String, isTransient: Bool = true) -> Difference {
         difference(
             .loses,

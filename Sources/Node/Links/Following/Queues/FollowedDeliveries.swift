@@ -23,14 +23,15 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         let hasOtherTypeHere: Bool
     }
 
-    /// Between two attempts of the rounds to read what Kafka has refused; it logs each refusal.
+    /// The pause before a round retries a read that Kafka has refused, since Kafka logs each
+    /// refusal.
     private static let refusalPause = Int64.seconds(600)
 
     nonisolated let loop: EventLoop
     nonisolated var kind: StateKind { .deliveryState }
     nonisolated var effectIfUnknown: Difference.Effect { .skips }
     private let awaited: AwaitedCuts<States>
-    /// What was last imported, or found to agree.
+    /// The state that was last imported, or found to agree.
     private var followed: [String: [SharePartitionID: QueuePartition]] = [:]
     private var refusedAt: Int64?
 
@@ -187,7 +188,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         }
         var progress = AwaitedCuts<States>.Progress(reached: (wanted, []))
         if scope.occasion == .round, changes.values.contains(where: { !$0.due.isEmpty }) {
-            // What the source has rewound since must be worked through again.
+            // Jobs that the source has rewound since must be processed again.
             await awaited.update { old in
                 for (group, states) in wanted {
                     for (id, state) in states {
@@ -248,7 +249,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         }
         let unknown = outcome.unchanged.filter { $0.resolution == .waiting }
         guard code == .none else {
-            // Behind a fence, writers must not wait for what no retry ends.
+            // Behind a fence, writers must not wait for an error that no retry resolves.
             let isAccepted = scope.accepted.contains("\(kind.rawValue):\(group)")
             let isLasting = isAccepted || [.invalidGroupId, .invalidRequest].contains(code)
             let reason = "its coordinator here responds with \(code.name)"
@@ -287,7 +288,8 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         return await importer.commit(DeliveryImport(group: group, isFinal: isFinal, states: states))
     }
 
-    /// Before a failover: takes back what workers have settled on a mirror since the last round.
+    /// Before a failover: reverts the settlements that workers have made on a mirror since the last
+    /// round.
     ///
     /// It does not wait for a coordinator, and leaves a group alone whose workers have moved here.
     func finish(

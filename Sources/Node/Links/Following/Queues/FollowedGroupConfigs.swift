@@ -17,7 +17,8 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
     nonisolated var effectIfUnknown: Difference.Effect { .opens }
     /// The groups that had values on the source.
     ///
-    /// It no longer lists one whose last value is removed, which then looks like one of this cluster's.
+    /// The source stops listing a group whose last value is removed, which then looks like one of
+    /// this cluster's own.
     private var followed: Set<String> = []
 
     init(on loop: EventLoop) { self.loop = loop }

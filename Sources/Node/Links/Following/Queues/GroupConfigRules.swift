@@ -10,7 +10,8 @@ struct GroupConfigRules {
     }
 
     private static let deadLetterKey = "errors.deadletterqueue.topic.name"
-    /// What workers would notice if the key had another value; all other keys only differ.
+    /// The effect on workers if the key had another value; all other keys have the effect
+    /// `differs`.
     private static let effects: [String: Difference.Effect] = [
         "share.isolation.level": .opens, "share.delivery.delay.ms": .opens,
         "share.delivery.time.header": .opens, "share.ordering": .opens,
@@ -116,7 +117,8 @@ struct GroupConfigRules {
         )
     }
 
-    /// Letters are never dropped for want of a topic: their jobs stay unsettled until it takes them.
+    /// Letters are never dropped for lack of a topic: their jobs stay unsettled until the topic
+    /// accepts them.
     func deadLetterDifference(_ source: [SourceConfig], link: ClusterLink) -> Difference? {
         guard let topic = source.first(where: { $0.key == Self.deadLetterKey })?.value,
             !topic.isEmpty, !link.topics.matches(topic)

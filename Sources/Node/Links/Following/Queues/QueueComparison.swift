@@ -5,15 +5,15 @@ import KafkaProtocol
 import Platform
 import ShareDelivery
 
-/// Compares the state of one share group here with what its source has said.
+/// Compares the state of one share group here with the state that the source reported.
 struct QueueComparison: Sendable {
     struct Outcome: Sendable {
         var differences: [Difference] = []
-        /// More differences, which no import ends.
+        /// More differences, which no import resolves.
         var unchanged: [Difference] = []
-        /// Those whose state is known on both clusters.
+        /// The partitions whose state is known on both clusters.
         var partitions: [QueuePartition] = []
-        /// Those of them that an import can make agree.
+        /// The partitions among them that an import can make agree.
         var due: [QueuePartition] = []
     }
 
@@ -115,7 +115,8 @@ struct QueueComparison: Sendable {
         }
     }
 
-    /// What the group has settled here beyond its start offsets, which no client can set on the source.
+    /// Reports jobs that the group has settled here beyond its start offsets, which no client can
+    /// set on the source.
     func settledSincePromotion() async -> [Difference] {
         let places = places
         let states = await importer.states(of: rules.group, in: places.map(\.id))

@@ -5,7 +5,7 @@ import KafkaProtocol
 import Platform
 import ShareDelivery
 
-/// How far a share group is in one partition of the source.
+/// A share group's progress in one partition of the source.
 enum SourceDelivery: Sendable, Equatable {
     case whole(ShareProgress)
     /// The source does not say what is settled beyond the start; `lag` is -1 if it is not known.

@@ -90,7 +90,7 @@ struct RecordDifferences {
         }
     }
 
-    /// What a failover would give up, by what the mirrors last heard.
+    /// Returns what a failover would lose, according to the mirrors' last contact with the source.
     func atFailover(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
         topics.flatMap { known in
             let (name, own) = (known.topic.name, known.partitions.compactMap { reports[$0] })

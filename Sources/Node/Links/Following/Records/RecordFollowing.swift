@@ -51,7 +51,7 @@ struct RecordFollowing: FollowedState {
         return rules.writesSincePromotion(at: try await scope.source.ends(of: rules.partitions))
     }
 
-    /// Such a mirror is behind for good.
+    /// A mirror whose source topic the login may not read stays behind permanently.
     private func unreadable(
         _ names: [String],
         _ resolution: Difference.Resolution,

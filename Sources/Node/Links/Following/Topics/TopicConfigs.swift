@@ -7,12 +7,12 @@ import Synchronization
 final class TopicConfigs: FollowedState {
     struct Changes: Sendable {
         var values: [(topic: String, values: [(key: String, value: String)])] = []
-        /// The `waiting` differences that no change here ends.
+        /// The `waiting` differences that no change here resolves.
         var remaining: [Difference] = []
     }
 
     private struct Rounds {
-        /// Where the next round goes on.
+        /// Where the next round continues.
         var cursor = 0
         /// By topic, so that a round also names what it has not read again.
         var lasting: [String: [Difference]] = [:]
@@ -142,7 +142,7 @@ final class TopicConfigs: FollowedState {
         }
     }
 
-    /// What each topic is to be created with, in their order.
+    /// Returns the configuration to create each topic with, in their order.
     static func ofNew(
         _ topics: [SourceTopic],
         for link: ClusterLink,

@@ -79,7 +79,7 @@ struct TopicDifferences {
         }
     }
 
-    /// What the filter seems to ask for, and the link does not mirror.
+    /// The topics that the filter seems to ask for, but the link does not mirror.
     var unselected: [Difference] {
         let own = source.map(\.name).filter {
             SourceOwnedTopics.contains($0) && link.topics.matches($0)
@@ -130,7 +130,8 @@ struct TopicDifferences {
         )
     }
 
-    /// What has come about here since the promotion, and has no place on the source.
+    /// Returns the topics and partitions that were created here since the promotion, and that the
+    /// source lacks.
     func back(of topics: [MirroredTopic], isWholeLink: Bool) -> [Difference] {
         let promoted = topics.filter { !$0.mirror.isReadOnly }.map(\.topic)
         var candidates = promoted

@@ -11,7 +11,7 @@ struct TopicFollowing: FollowedState {
         var new: [(topic: SourceTopic, configs: [SourceConfig])] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
         var failures: [(topic: MirroredTopic, reason: String)] = []
-        /// The `waiting` differences that no change here ends.
+        /// The `waiting` differences that no change here resolves.
         var remaining: [Difference] = []
     }
 
@@ -85,7 +85,7 @@ struct TopicFollowing: FollowedState {
         return found
     }
 
-    /// `replacing` is a rejoining topic that the only new one takes the place of.
+    /// `replacing` is a rejoining topic, which the single new topic replaces.
     static func add(
         _ topics: [(topic: SourceTopic, configs: [SourceConfig])],
         to link: ClusterLink,

@@ -3,7 +3,7 @@ import KafkaWire
 
 /// Decides what a link makes of its source's topics and their configurations.
 struct TopicRules {
-    /// What is to be done about the source's list of topics; never a deletion.
+    /// The actions that follow from the source's list of topics; never a deletion.
     struct Plan {
         var new: [SourceTopic] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
@@ -12,7 +12,8 @@ struct TopicRules {
         var conflicts: [String] = []
     }
 
-    /// These decide when records go, so they are set even where they equal this cluster's defaults.
+    /// These decide when records are deleted, so they are set even where they equal this cluster's
+    /// defaults.
     private static let pinnedKeys: Set = [
         "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
     ]
@@ -65,7 +66,7 @@ struct TopicRules {
         link.topics.selects(topic: name) && !image.links.hasReleased(name, from: link)
     }
 
-    /// A lower count of partitions is none: a broker of the source may have old metadata.
+    /// A lower partition count is not a divergence: a broker of the source may have old metadata.
     static func divergence(of ours: MirroredTopic, from theirs: SourceTopic) -> String? {
         let id = ours.mirror.sourceTopicID
         guard id != .zero, theirs.id != .zero, id != theirs.id else { return nil }
