@@ -1,6 +1,6 @@
 import Platform
 
-/// What a simulated loop does with a task that the runtime enqueues again at an `await`.
+/// How a simulated loop handles a task that the runtime enqueues again at an `await`.
 ///
 /// Swift allows both, so code has to be correct under both.
 package enum Scheduling: String, Sendable {
@@ -21,7 +21,7 @@ package enum Scheduling: String, Sendable {
 struct RunningJob {
     var continuing = Queue<(job: UnownedJob, loop: SimulatedEventLoop)>()
     private let first: SimulatedEventLoop
-    /// The loops beside the first that they have been on.
+    /// The other loops that those tasks have run on.
     private(set) var others: [SimulatedEventLoop] = []
 
     init(on loop: SimulatedEventLoop) { first = loop }

@@ -22,14 +22,14 @@ final class MachineClock: Clock, @unchecked Sendable {
     /// Milliseconds by which the time of day is ahead.
     var wallOffset: Int64 = 0
     private var speed: Int64 = 0
-    /// From when it has run at this speed.
+    /// The time since which the clock has run at this speed.
     private var since: Int64 = 0
-    /// Nanoseconds it was ahead by then.
+    /// The nanoseconds by which the clock was ahead at `since`.
     private var gained: Int64 = 0
 
     init(_ time: SimulatedClock) { self.time = time }
 
-    /// Millionths by which it runs fast; slow below 0.
+    /// The millionths by which the clock runs fast; negative if it runs slow.
     var drift: Int64 {
         get { speed }
         set {
@@ -47,7 +47,7 @@ final class MachineClock: Clock, @unchecked Sendable {
     var monotonicNanoseconds: Int64 { time.now + gain }
     var wallMilliseconds: Int64 { time.wallMilliseconds + gain / 1_000_000 + wallOffset }
 
-    /// How long it takes in truth until this clock has come so much further.
+    /// The true time that passes while this clock advances by `nanoseconds`.
     func trueNanoseconds(_ nanoseconds: Int64) -> Int64 {
         guard speed != 0 else { return nanoseconds }
         return Int64(Int128(nanoseconds) * 1_000_000 / Int128(1_000_000 + speed)) + 1

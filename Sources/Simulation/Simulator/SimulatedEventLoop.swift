@@ -16,7 +16,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     private let machineClock: MachineClock
     private let strand: UInt64
     private var ready: [Work] = []
-    /// What runs of it, in one round; kept for its storage.
+    /// The work of the current round; kept to reuse its storage.
     private var batch: [Work] = []
     private var timers = TimerQueue()
     private var hasTurn = false
@@ -182,10 +182,10 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
         }
     }
 
-    /// Runs a job until it waits for something or ends, on whichever loops it goes on.
+    /// Runs a job until it suspends or ends, following it across loops.
     ///
-    /// A change of loops takes no time, and lets nobody else in between but those who were handed
-    /// to that loop before.
+    /// A change of loops takes no time, and only work that was handed to that loop earlier runs in
+    /// between.
     private func runToItsWait(_ job: UnownedJob) {
         simulation.running = RunningJob(on: self)
         var next: (job: UnownedJob, loop: SimulatedEventLoop)? = (job, self)
@@ -208,7 +208,7 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
         isInTurn = true
     }
 
-    /// What the job of another loop did here is followed by the end of a turn of its own.
+    /// Ends a turn of this loop after another loop's job has run here.
     private func endVisit() {
         guard incarnation.isOn else { return }
         isInTurn = true

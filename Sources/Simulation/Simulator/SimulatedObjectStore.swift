@@ -9,9 +9,9 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
 
     package enum Condition: Sendable, Equatable {
         case healthy
-        /// Each request takes up to so many nanoseconds longer.
+        /// Each request takes up to this many nanoseconds longer.
         case slow(Int64)
-        /// Of 100 requests so many fail, before, after or long before they take effect.
+        /// This percentage of requests fails, before, after or long before they take effect.
         case flaky(percent: Int)
         case down
         case full

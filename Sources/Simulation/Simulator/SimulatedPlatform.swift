@@ -1,6 +1,6 @@
 import Platform
 
-/// One life of a simulated machine: from power-on, or a process's start, to its end.
+/// One incarnation of a simulated machine: from power-on, or a process's start, to its end.
 package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     package let clock: any Clock
@@ -59,18 +59,19 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
         return result
     }
 
-    /// The process stands still for so long, and then goes on with what has gathered.
+    /// Pauses the process for `nanoseconds`; it then handles the work that has accumulated.
     package func pause(for nanoseconds: Int64) {
         incarnation.pausedUntil = max(incarnation.pausedUntil, simulation.clock.now + nanoseconds)
         incarnation.busyUntil = max(incarnation.busyUntil, incarnation.pausedUntil)
     }
 
-    /// The workers of that name begin nothing for so long, as if their disk were slow.
+    /// Keeps the workers of that name from starting work for `nanoseconds`, as if their disk were
+    /// slow.
     package func holdUp(workers name: String, for nanoseconds: Int64) {
         incarnation.heldUpUntil[name] = simulation.clock.now + nanoseconds
     }
 
-    /// What the wall clock shows beyond the time of the simulation.
+    /// The milliseconds by which the wall clock is ahead of the simulation's time.
     package var wallOffsetMilliseconds: Int64 {
         get { machineClock.wallOffset }
         set { machineClock.wallOffset = newValue }
@@ -82,8 +83,8 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
         set { machineClock.drift = newValue }
     }
 
-    /// Nothing of this life runs any more, and its connections break; the files are left as the
-    /// process left them, in the cache of the kernel.
+    /// Ends this incarnation and its connections; its files stay as the process left them, in the
+    /// kernel's cache.
     ///
     /// For a power cut, see ``SimulatedFileSystem/cutPower()``.
     package func end() {
@@ -98,13 +99,13 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
 final class MachineIncarnation {
     let host: String
     var isOn = true
-    /// `nil` for the simulation's.
+    /// `nil` for the simulation's main network.
     var network: SimulatedNetwork?
-    /// Nothing of it runs before this time.
+    /// The machine runs nothing before this time.
     var pausedUntil: Int64 = 0
     /// By name, the time before which workers begin nothing.
     var heldUpUntil: [String: Int64] = [:]
-    /// Its loops, which take turns, have none before this time.
+    /// The machine's loops get no turn before this time.
     var busyUntil: Int64 = 0
     private var strands: UInt64 = 0
 

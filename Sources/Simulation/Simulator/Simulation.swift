@@ -3,12 +3,12 @@ import Platform
 
 /// A world of simulated machines in virtual time, whose whole history follows from its seed.
 ///
-/// Event loops, workers, timers and the network are events on one queue; whoever runs the
-/// simulation runs all of them, one after the other, on its own thread. What runs at once on a real
-/// machine is ordered by drawn delays. An event takes no time by itself: what it does is charged by
-/// ``spend(_:)`` and delays whatever it causes, while others go on meanwhile.
+/// Event loops, workers, timers and the network are events on one queue, which the caller runs one
+/// after the other on its own thread. Work that is concurrent on a real machine is ordered by
+/// random delays. An event takes no time by itself: its work is charged by ``spend(_:)`` and delays
+/// the events that it causes, while other events proceed.
 ///
-/// Files live beside the machines, because they outlive them.
+/// Files are separate from the machines, because they outlive them.
 package final class Simulation: @unchecked Sendable {
     // Unchecked: runs on one thread, which `checkThread` proves.
     package let seed: UInt64
@@ -38,8 +38,8 @@ package final class Simulation: @unchecked Sendable {
     /// A generator for one part of a test, so that its draws do not shift the others'.
     package func makeGenerator() -> SeededGenerator { generator.fork() }
 
-    /// Everything must happen on the thread of the simulation: a job that slipped onto another
-    /// would make the order of events the scheduler's of the operating system.
+    /// Checks that code runs on the simulation's thread; otherwise the operating system's scheduler
+    /// would decide the order of events.
     func checkThread() {
         precondition(
             pthread_equal(pthread_self(), thread) != 0,
@@ -80,7 +80,7 @@ package final class Simulation: @unchecked Sendable {
         return true
     }
 
-    /// Writes down that something happened, so that two runs can be compared.
+    /// Adds an event to the trace, so that two runs can be compared.
     package func note(_ a: UInt64, _ b: Int = 0, _ c: Int = 0) {
         trace.fold(UInt64(bitPattern: clock.now))
         trace.fold(a)

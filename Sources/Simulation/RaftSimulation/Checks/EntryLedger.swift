@@ -64,7 +64,7 @@ struct EntryLedger {
         return place >= 0 && place < committed.count ? committed[place] : nil
     }
 
-    /// Takes note of a state machine; answers whether another one was different there.
+    /// Records a state machine's hash at an index, and returns whether it equals the others' there.
     mutating func state(at index: LogIndex, hash: UInt64) -> Bool {
         let place = place(index)
         guard place >= 0 else { return true }
@@ -74,7 +74,7 @@ struct EntryLedger {
         return true
     }
 
-    /// The last place that a leader of an earlier term had committed.
+    /// The last entry that a leader of an earlier term had committed.
     func frontier(before term: Term) -> (index: LogIndex, term: Term)? {
         frontiers.last { $0.term < term }
     }

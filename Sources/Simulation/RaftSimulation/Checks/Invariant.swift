@@ -1,4 +1,4 @@
-/// What must hold of a group at every moment.
+/// A property that must hold for a group at every moment.
 package enum Invariant: String, CaseIterable, Sendable {
     case electionSafety = "I1"
     case logMatching = "I2"
@@ -44,7 +44,7 @@ package enum Invariant: String, CaseIterable, Sendable {
 package struct Violation: Sendable, Equatable, CustomStringConvertible {
     package var invariant: Invariant
     package var what: String
-    /// After how many events.
+    /// The number of events before the violation.
     package var event: Int
 
     package var description: String {

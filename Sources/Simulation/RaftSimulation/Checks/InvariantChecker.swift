@@ -1,6 +1,6 @@
 import Raft
 
-/// Holds a group to the invariants, event by event; each check looks only at what has changed.
+/// Checks a group's invariants after each event; each check looks only at what has changed.
 struct InvariantChecker {
     private(set) var violations: [Violation] = []
     private(set) var ledger: EntryLedger
@@ -20,9 +20,9 @@ struct InvariantChecker {
         violations.append(Violation(invariant: invariant, what: what(), event: event))
     }
 
-    // MARK: - What a replica wants done
+    // MARK: - Readies
 
-    /// A Ready, before its writes reach the disk.
+    /// Checks a Ready before its writes reach the disk.
     mutating func check(_ ready: Ready, of replica: SimulatedReplica, role: RaftRole) {
         for message in ready.messages { check(unpromising: message, of: replica) }
         if role == .leader, let first = ready.entries.first,
@@ -92,13 +92,13 @@ struct InvariantChecker {
         }
     }
 
-    // MARK: - What the disk promised
+    // MARK: - Durability
 
-    /// Messages that waited for the disk, as they leave.
+    /// Checks the messages that waited for the disk, as they are sent.
     mutating func check(released messages: [Message], of replica: SimulatedReplica) {
         let durable = replica.disk.durable
         for message in messages {
-            // A pre-vote is granted in the term it was asked for, where nobody is yet.
+            // A pre-vote is granted for the requested term, which no replica has reached yet.
             if case .preVoteResponse(granted: true, _) = message.body { continue }
             if message.term > durable.hardState.term {
                 violate(
@@ -111,7 +111,8 @@ struct InvariantChecker {
             case .voteResponse(granted: true, _):
                 check(voteIn: message.term, for: message.to, of: replica)
             case .appendResponse(let response) where response.rejection == nil:
-                // What a later leader has replaced since was promised to an earlier one only.
+                // Entries that a later leader has replaced since were acknowledged only to an
+                // earlier leader.
                 let isCurrent = message.term == durable.hardState.term
                 if isCurrent && response.index > durable.lastIndex {
                     violate(
@@ -177,7 +178,7 @@ struct InvariantChecker {
         replica.seen = now
     }
 
-    /// A replica has come back: what its disk says counts, and it must be a log that can be.
+    /// Resets the checks to a restarted replica's durable state, which must be a valid log.
     mutating func restarted(_ replica: SimulatedReplica) {
         let image = replica.disk.durable
         let state = image.hardState
@@ -200,7 +201,7 @@ struct InvariantChecker {
         }
     }
 
-    /// What is durable must be a log, as it would be read after a crash.
+    /// Checks that the durable state is a valid log, as it would be read after a crash.
     mutating func checkDisk(of replica: SimulatedReplica) {
         let image = replica.disk.durable
         var previous = image.startTerm
@@ -312,7 +313,7 @@ struct InvariantChecker {
         }
     }
 
-    // MARK: - What the state machines do
+    // MARK: - State machines
 
     mutating func checkApplied(_ entry: RaftEntry, after index: LogIndex, by id: ReplicaID) {
         if entry.index != index + 1 {

@@ -1,7 +1,7 @@
 import Raft
 
 extension Membership {
-    /// Whether these replicas can decide alone; counted here, not by the code under test.
+    /// Whether these replicas form a quorum; computed independently of the code under test.
     func isDecided(by replicas: (ReplicaID) -> Bool) -> Bool {
         func hasMajority(_ voters: [ReplicaID]) -> Bool {
             2 * voters.count(where: replicas) > voters.count
@@ -9,7 +9,7 @@ extension Membership {
         return hasMajority(voters) && (outgoingVoters.isEmpty || hasMajority(outgoingVoters))
     }
 
-    /// Whether each quorum of one meets each of the other.
+    /// Whether every quorum of this membership intersects every quorum of the other.
     func overlaps(_ other: Membership) -> Bool {
         let ids = (voters + outgoingVoters + other.voters + other.outgoingVoters)
         var all: [ReplicaID] = []

@@ -1,27 +1,27 @@
 import Raft
 
-/// How a run's world is: drawn from the seed before the first event.
+/// The conditions of a run, drawn from the seed before the first event.
 struct Conditions {
     var faults: Faults
-    // In a thousand messages.
+    // Rates per thousand messages.
     var loss = 0
     var duplication = 0
     var reordering = 0
     var delay = 0
-    /// The time messages, syncs and applying take at most.
+    /// The maximum durations of a message, a sync and an apply.
     var latency: Int
     var syncTime: Int
     var applyTime: Int
-    /// From one piece of trouble, and one client, to the next.
+    /// The intervals between two faults, and between two client operations.
     var faultInterval: Int
     var clientInterval: Int
     /// A crash loses whole writes only.
     var hasAtomicWrites: Bool
     var lateReads = 0
-    /// How far clocks may be off, in a thousand.
+    /// The maximum clock drift, in thousandths.
     var drift = 0
 
-    /// From one tick to the next on a clock that is right.
+    /// The tick interval of a clock without drift.
     static let tick = 100
 
     init(faults: Faults, random: inout RandomSource) {
@@ -40,7 +40,7 @@ struct Conditions {
         if faults.contains(.clocks) { drift = random.pick([10, 100, 300]) }
     }
 
-    /// Nothing goes wrong any more, but clocks stay as they are.
+    /// Ends the message and read faults, but leaves the clocks as they are.
     mutating func calm() {
         loss = 0
         duplication = 0
@@ -49,7 +49,7 @@ struct Conditions {
         lateReads = 0
     }
 
-    /// Settings all replicas of the group share, but for id, randomness and priority.
+    /// The settings that all replicas of the group share, except for id, random seed and priority.
     static func configuration(
         isLenient: Bool,
         random: inout RandomSource

@@ -1,4 +1,4 @@
-/// The kinds of trouble a simulated group may meet; each can be left out.
+/// The kinds of faults that a simulated group may have; each can be left out.
 package struct Faults: OptionSet, Sendable, Hashable {
     package let rawValue: UInt32
 
@@ -12,11 +12,11 @@ package struct Faults: OptionSet, Sendable, Hashable {
     package static let reordering = Faults(rawValue: 1 << 2)
     /// Some messages take very long.
     package static let delay = Faults(rawValue: 1 << 3)
-    /// Replicas are parted in both directions.
+    /// Replicas are partitioned in both directions.
     package static let partitions = Faults(rawValue: 1 << 4)
     /// Messages pass in one direction only.
     package static let oneWayPartitions = Faults(rawValue: 1 << 5)
-    /// Processes stand still for a while.
+    /// Processes are paused for a while.
     package static let pauses = Faults(rawValue: 1 << 6)
     /// Processes end at any moment and come back; writes not yet synced survive up to any point.
     package static let crashes = Faults(rawValue: 1 << 7)
@@ -30,7 +30,7 @@ package struct Faults: OptionSet, Sendable, Hashable {
     package static let fullDisks = Faults(rawValue: 1 << 11)
     /// Disks are slow for a while, and the log cannot be read at once.
     package static let slowDisks = Faults(rawValue: 1 << 12)
-    /// A disk is lost for good; its replica is not let in again.
+    /// A disk is lost permanently; its replica is not readmitted.
     package static let lostDisks = Faults(rawValue: 1 << 13)
     /// Replicas join and leave, singly and jointly.
     package static let membership = Faults(rawValue: 1 << 14)
@@ -53,7 +53,7 @@ package struct Faults: OptionSet, Sendable, Hashable {
         ("snapshots", .snapshots), ("clocks", .clocks), ("leadership", .leadership),
     ]
 
-    /// Reads `all`, `none` or names with commas between them; nil if one of them is none.
+    /// Parses `all`, `none` or comma-separated names; nil if a name is unknown.
     package init?(_ text: String) {
         switch text {
         case "all": self = .all

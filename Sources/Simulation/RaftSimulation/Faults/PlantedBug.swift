@@ -2,10 +2,10 @@
 import Raft
 #endif
 
-/// Mistakes made on purpose, to see that the simulator finds them.
+/// Bugs that can be planted on purpose, to show that the simulator finds them.
 ///
-/// Some are made around the core, by its storage or its network. Those within it exist only in
-/// builds with `CHRONIK_PLANT`: released code has no trace of them.
+/// Some are outside the core, in its storage or its network. Those within the core exist only in
+/// builds with `CHRONIK_PLANT`, so released code has no trace of them.
 package enum PlantedBug: String, CaseIterable, Sendable {
     /// The disk keeps the term, but not the vote given in it.
     case voteNotPersisted = "vote-not-persisted"
@@ -13,7 +13,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case commitOfOldTerm = "commit-of-old-term"
     /// Heartbeats carry the leader's commit index, whatever the follower has.
     case commitBeyondMatch = "commit-beyond-match"
-    /// Acknowledgements leave while the disk still writes.
+    /// Acknowledgements are sent before the sync completes.
     case acknowledgementBeforeSync = "acknowledgement-before-sync"
     /// Any append cuts the log after its last entry.
     case staleAppendTruncates = "stale-append-truncates"
@@ -21,14 +21,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case changeDuringPending = "change-during-pending"
     /// A snapshot installed leaves the entries after it on disk.
     case snapshotKeepsTail = "snapshot-keeps-tail"
-    /// A new leader answers reads before it has committed in its term.
+    /// A new leader serves reads before it has committed in its term.
     case readBeforeNoOp = "read-before-no-op"
-    /// A sync that failed is tried again, and then believed.
+    /// A failed sync is retried, and the retry's success is trusted.
     case syncRetried = "sync-retried"
     /// Half of the voters make a majority.
     case quorumOffByOne = "quorum-off-by-one"
 
-    /// Whether only a build with `CHRONIK_PLANT` has it.
+    /// Whether the bug exists only in builds with `CHRONIK_PLANT`.
     package var isWithinCore: Bool {
         switch self {
         case .commitOfOldTerm, .staleAppendTruncates, .readBeforeNoOp, .quorumOffByOne: true
@@ -36,7 +36,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         }
     }
 
-    /// Whether this build has it.
+    /// Whether this build can plant the bug.
     package var isAvailable: Bool {
         #if CHRONIK_PLANT
         true
@@ -45,7 +45,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         #endif
     }
 
-    /// Makes the core make the mistake, if it is one of its own; nil lets it make none.
+    /// Plants the bug in the core, if it is one of the core's; nil plants none.
     static func plant(_ bug: PlantedBug?) {
         #if CHRONIK_PLANT
         switch bug {

@@ -36,7 +36,7 @@ struct HistoryMachine: Equatable {
 }
 
 extension RaftEntry {
-    /// Says everything about the entry.
+    /// A hash of all fields of the entry.
     var contentHash: UInt64 {
         var hash = index.rawValue &* 0x9E37_79B9_7F4A_7C15
         hash = (hash ^ term.rawValue) &* 0xBF58_476D_1CE4_E5B9

@@ -1,8 +1,8 @@
 import Raft
 
-/// What a disk holds of one replica: a snapshot, the log after it, and the hard state.
+/// One replica's state on disk: a snapshot, the log after it, and the hard state.
 struct LogImage {
-    /// The entry before the first one: where the log was compacted, or the snapshot stands.
+    /// The index before the first entry: where the log was compacted, or the snapshot's index.
     private(set) var startIndex = LogIndex.zero
     private(set) var startTerm = Term.zero
     private(set) var entries: [RaftEntry] = []
@@ -34,7 +34,7 @@ struct LogImage {
         entries.removeSubrange((startIndex.distance(to: index) - 1)...)
     }
 
-    /// The snapshot takes the place of the whole log.
+    /// Replaces the whole log with the snapshot.
     mutating func install(_ snapshot: Snapshot, keepingTail keepsTail: Bool = false) {
         let index = snapshot.metadata.index
         if keepsTail && index > startIndex && index < lastIndex {
@@ -47,7 +47,8 @@ struct LogImage {
         self.snapshot = snapshot
     }
 
-    /// Keeps a snapshot of the state machine, and drops the log up to an index at most as far.
+    /// Stores a snapshot of the state machine, and drops the log through an index no later than the
+    /// snapshot's.
     mutating func compact(_ snapshot: Snapshot, through index: LogIndex) {
         if let own = self.snapshot, own.metadata.index >= snapshot.metadata.index { return }
         self.snapshot = snapshot
@@ -62,7 +63,7 @@ struct LogImage {
         startTerm = term
     }
 
-    /// Nothing is left but the hard state.
+    /// Drops everything but the hard state.
     mutating func loseLog() {
         startIndex = .zero
         startTerm = .zero

@@ -1,16 +1,16 @@
 import Raft
 
-/// A write a replica has asked for: what one Ready wants durable, or a compaction.
+/// A write that a replica has issued: the durable part of one Ready, or a compaction.
 struct DiskWrite {
     /// The number of the Ready; nil for a compaction.
     var ready: UInt64?
     var entries: [RaftEntry] = []
     var hardState: HardState?
     var snapshot: Snapshot?
-    /// The state machine's snapshot to keep, and up to where the log goes.
+    /// The state machine's snapshot to keep, and the index through which the log is dropped.
     var compaction: (snapshot: Snapshot, through: LogIndex)?
     var mustSync = true
-    /// What waits for this write.
+    /// The messages and committed entries that wait for this write.
     var messages: [Message] = []
     var committed: [RaftEntry] = []
 }
@@ -23,34 +23,36 @@ struct DiskWrite {
 final class SimulatedDisk: RaftLogReader {
     /// Everything written, as the replica reads it.
     private(set) var written = LogImage()
-    /// What survives a crash in any case.
+    /// The state that survives any crash.
     private(set) var durable = LogImage()
-    /// Writes that are not durable, oldest first; so many of them were reported as done, because
-    /// nothing depends on their being durable.
+    /// The writes that are not durable, oldest first.
+    ///
+    /// The first `reported` of them were reported as done, because nothing depends on their
+    /// durability.
     private(set) var writes: [DiskWrite] = []
     private(set) var reported = 0
-    /// How many writes the sync that runs covers; 0 while none runs.
+    /// The number of writes that the running sync covers; 0 while none runs.
     private(set) var syncing = 0
 
     var isFull = false
-    /// How many times slower than ordinary it is.
+    /// The factor by which the disk is slower than normal.
     var slowness = 1
     var failsNextSync = false
-    /// Reads that cannot be answered at once, in a thousand.
+    /// The reads per thousand that cannot be served at once.
     var unavailability = 0
     var random: RandomSource
     let plant: PlantedBug?
 
     private(set) var damaged: [LogIndex] = []
     private(set) var isSnapshotDamaged = false
-    /// Somebody read a damaged entry.
+    /// Whether a damaged entry was read.
     private(set) var hasMetDamage = false
-    /// Somebody was told to come back for an entry.
+    /// Whether a read was deferred, so that the replica must be notified when the log is readable.
     var owesReadable = false
 
     /// Durable beside the log: how far the replica may have acknowledged entries it has lost.
     private(set) var abstainUntil: LogIndex?
-    /// What was durable once and was lost to damage, for those who ask what was promised.
+    /// The once durable entries that were lost to damage, for the checks of acknowledgements.
     private(set) var lost: [(index: LogIndex, term: Term)] = []
 
     init(random: RandomSource, plant: PlantedBug?) {
@@ -126,10 +128,10 @@ final class SimulatedDisk: RaftLogReader {
         writes.append(write)
     }
 
-    /// Whether writes wait that nobody has been told about.
+    /// Whether some writes have not been reported as done.
     var hasUnreported: Bool { reported < writes.count }
 
-    /// Writes on which nothing durable depends, if nothing else is before them.
+    /// Reports the pending writes as done, if none of them needs a sync and no sync is running.
     func reportUnsynced() -> [DiskWrite] {
         guard syncing == 0, hasUnreported, !writes[reported...].contains(where: \.mustSync) else {
             return []
@@ -137,7 +139,7 @@ final class SimulatedDisk: RaftLogReader {
         return reportRest()
     }
 
-    /// Tells of everything that was not told of yet, durable or not.
+    /// Reports all remaining writes as done, durable or not.
     func reportRest() -> [DiskWrite] {
         let news = Array(writes[reported...])
         reported = writes.count
@@ -146,13 +148,13 @@ final class SimulatedDisk: RaftLogReader {
 
     func beginSync() { syncing = writes.count }
 
-    /// What the sync covered is durable; answers what of it nobody was told about.
+    /// Makes the writes that the sync covered durable, and returns those not reported yet.
     func finishSync() -> [DiskWrite] {
         for write in writes[..<syncing] { store(write) }
         return finishCovered()
     }
 
-    /// What the sync covered is not on the platters, and will never be.
+    /// Drops the writes that the sync covered without making them durable.
     func dropSynced() -> [DiskWrite] { finishCovered() }
 
     private func finishCovered() -> [DiskWrite] {
@@ -163,7 +165,7 @@ final class SimulatedDisk: RaftLogReader {
         return news
     }
 
-    /// Takes a write, or only its first entries, to the platters.
+    /// Makes a write durable, or only its first entries.
     private func store(_ write: DiskWrite, onlyEntries count: Int? = nil) {
         if let snapshot = write.snapshot {
             durable.install(snapshot, keepingTail: plant == .snapshotKeepsTail)
@@ -171,7 +173,7 @@ final class SimulatedDisk: RaftLogReader {
             isSnapshotDamaged = false
         }
         let entries = write.entries.prefix(count ?? write.entries.count)
-        // A gap is what a write that was dropped leaves; the log ends before it.
+        // A dropped write leaves a gap; the log ends before it.
         if let first = entries.first, first.index <= durable.lastIndex + 1,
             first.index > durable.startIndex
         {
@@ -197,15 +199,15 @@ final class SimulatedDisk: RaftLogReader {
         }
     }
 
-    /// Set once the replica says that it is whole again.
+    /// Set once the replica reports that it has caught up.
     var mayForgetAbstention = false
 
-    // MARK: - Crashing, and coming back
+    // MARK: - Crashes and recovery
 
     /// How many writes a crash may or may not lose.
     var unsyncedCount: Int { writes.count }
 
-    /// The power fails: the oldest writes had reached the platters, of the next one some entries.
+    /// Cuts the power: the oldest `count` writes survive, and some entries of the next one.
     func crash(keeping count: Int, torn entries: Int?) {
         for write in writes.prefix(count) {
             // Nothing depends on a commit index: it may be lost where later writes are not.
@@ -235,7 +237,7 @@ final class SimulatedDisk: RaftLogReader {
             durable.hardState.commit = .zero
             abstainUntil = max(abstainUntil ?? .zero, last)
         }
-        // What a snapshot stands for is not needed any more.
+        // Entries that a snapshot covers are not needed any more.
         if let index = durable.snapshot?.metadata.index, damaged.contains(where: { $0 <= index }) {
             durable.drop(through: index)
             damaged.removeAll { $0 <= index }
@@ -262,7 +264,7 @@ final class SimulatedDisk: RaftLogReader {
         lost.append((metadata.index, metadata.term))
     }
 
-    /// Whether an entry of this term was durable here, be it damaged since.
+    /// Whether an entry of this term was ever durable here, even if it was damaged since.
     func hasHeld(_ index: LogIndex, _ term: Term) -> Bool {
         durable.startIndex > index || durable.term(at: index) == term
             || lost.contains { $0.index == index && $0.term == term }
@@ -270,7 +272,7 @@ final class SimulatedDisk: RaftLogReader {
 
     // MARK: - Damage
 
-    /// Flips bits of so many durable entries, in the newest half of the log.
+    /// Damages `count` durable entries, chosen among the newest eight.
     func damageEntries(_ count: Int) {
         for _ in 0..<count where !durable.entries.isEmpty {
             let back = random.below(min(durable.entries.count, 8))

@@ -3,22 +3,22 @@ import Raft
 /// One replica of a simulated group: its node while it is up, its disk, its state machine.
 final class SimulatedReplica {
     let id: ReplicaID
-    /// Where it stands among the replicas of the run.
+    /// The replica's index among the replicas of the run.
     let place: Int
     let configuration: RaftNode.Configuration
     let disk: SimulatedDisk
     var machine = HistoryMachine()
 
-    /// What it is while it is up, and was when it went down.
+    /// The Raft node; while the replica is down, its last state.
     var node: RaftNode
     private(set) var isUp = false
-    /// How often it has been started; what was under way in an earlier life is void.
+    /// Increases with each start and crash; pending events of an earlier incarnation are ignored.
     var incarnation = 0
-    /// Its disk is gone for good, and it with it.
+    /// Whether the replica's disk is lost permanently, so that it never restarts.
     var isLost = false
-    /// Nothing happens in its process until then.
+    /// The process is paused until this time.
     var pausedUntil = 0
-    /// From one tick of its clock to the next.
+    /// The tick interval of the replica's clock.
     var tickPeriod: Int
     var applies: [[RaftEntry]] = []
     var isApplying = false
@@ -36,7 +36,7 @@ final class SimulatedReplica {
     var seen = Seen()
     /// Changes of membership in its log that it has not seen committed.
     var changes: [LogIndex] = []
-    /// To whom it granted its vote in which term.
+    /// The candidate that the replica voted for, per term.
     var votes: [Term: ReplicaID] = [:]
 
     init(
@@ -58,10 +58,10 @@ final class SimulatedReplica {
         )
     }
 
-    /// Comes back with what is on its disk.
+    /// Starts the replica from the state on its disk.
     func start() throws(RaftConfigurationError) {
         disk.recover()
-        // What it needs to start is read before it starts.
+        // The reads that a start needs are never deferred.
         let unavailability = disk.unavailability
         disk.unavailability = 0
         defer { disk.unavailability = unavailability }

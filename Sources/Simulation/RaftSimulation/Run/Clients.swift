@@ -1,9 +1,9 @@
 import Raft
 
-/// What clients proposed and read, and what came of it.
+/// The clients' proposals and reads, and their outcomes.
 struct Clients {
     struct Proposal {
-        /// Where it got its place; nil while a follower passes it on.
+        /// The proposal's position in the log; nil while a follower forwards it.
         var receipt: ProposalReceipt?
         var isForwarded = false
         var isAcknowledged = false
@@ -15,7 +15,7 @@ struct Clients {
     private(set) var acknowledged = 0
     private(set) var completedReads = 0
 
-    /// New content, with some bytes more behind it.
+    /// A new unique payload, followed by `padding` bytes.
     mutating func newContent(padding: Int) -> (content: Int, payload: RaftPayload) {
         proposals.append(Proposal())
         let content = proposals.count
@@ -31,7 +31,7 @@ struct Clients {
 
     func isAcknowledged(_ content: Int) -> Bool { proposals[content - 1].isAcknowledged }
 
-    /// An entry was applied somewhere; answers what is wrong with that.
+    /// Records that a replica applied an entry, and returns a description of any violation.
     mutating func applied(_ entry: RaftEntry) -> String? {
         guard entry.kind == .normal, !entry.payload.isEmpty else { return nil }
         let content = Int(truncatingIfNeeded: UInt64(leadingBytes: entry.payload))
@@ -60,7 +60,7 @@ struct Clients {
         return UInt64(reads.count)
     }
 
-    /// The answer to a read; what was committed when it began, or nil if it was answered before.
+    /// Completes a read; returns the commit index at its start, or nil if it was completed before.
     mutating func completeRead(_ context: UInt64) -> LogIndex? {
         let place = Int(truncatingIfNeeded: context) - 1
         guard reads.indices.contains(place), reads[place].isPending else { return nil }

@@ -1,23 +1,23 @@
-/// What happens next; each of it is one event.
+/// One scheduled event.
 enum Action {
-    /// A message arrives; it waits in this slot.
+    /// The message that waits in this slot arrives.
     case deliver(slot: Int)
     /// The sync that a replica's disk began is done.
     case synced(place: Int, incarnation: Int)
     case apply(place: Int, incarnation: Int)
     case tick(place: Int, incarnation: Int)
-    /// The log of a replica, which could not be read at once, can be.
+    /// A replica's log becomes readable after a deferred read.
     case readable(place: Int, incarnation: Int)
     case restart(place: Int)
     /// A full disk has space again, a slow one is fast again.
     case diskRecovered(place: Int)
     /// A client proposes or reads.
     case client
-    /// Something goes wrong, or is put right.
+    /// A fault is injected or healed.
     case fault
 }
 
-/// Actions in the order of their times; those of the same time in the order they came.
+/// Actions in the order of their times; those of the same time in insertion order.
 struct EventQueue {
     private struct Item {
         var time: Int

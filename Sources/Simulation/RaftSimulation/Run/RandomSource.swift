@@ -1,4 +1,4 @@
-/// The one source of chance in a run: SplitMix64, from the seed.
+/// The only source of randomness in a run: SplitMix64, from the seed.
 struct RandomSource {
     private var state: UInt64
 
@@ -22,10 +22,10 @@ struct RandomSource {
         range.lowerBound + below(range.upperBound - range.lowerBound + 1)
     }
 
-    /// True so many times in a thousand.
+    /// True with a probability of `perMille` in a thousand.
     mutating func chance(_ perMille: Int) -> Bool { perMille > 0 && below(1000) < perMille }
 
-    /// True once in so many times.
+    /// True with a probability of one in `count`.
     mutating func oneIn(_ count: Int) -> Bool { below(count) == 0 }
 
     mutating func pick<Element>(_ elements: [Element]) -> Element {

@@ -1,9 +1,10 @@
 import Raft
 
-/// A whole group in virtual time: replicas, network, disks, clients and trouble, moved by a seed.
+/// A whole Raft group in virtual time: replicas, network, disks, clients and faults, driven by a
+/// seed.
 ///
 /// An event is one message arriving, one sync done, one batch applied, one tick of a clock, one
-/// client or one piece of trouble. The invariants are checked after each.
+/// client operation or one fault. The invariants are checked after each.
 package final class Simulation {
     let plan: SimulationPlan
     var random: RandomSource
@@ -18,16 +19,16 @@ package final class Simulation {
     /// Messages on their way, and the slots that are free.
     var inFlight: [Message?] = []
     var freeSlots: [Int] = []
-    /// Whether nothing passes from one place to another, row by row.
+    /// Whether the link from one replica to another is blocked, as a matrix in row order.
     var blocked: [Bool]
     /// When the last message in order arrives, by link.
     var lastArrival: [Int]
-    /// Messages whose senders are about to be told that they were lost.
+    /// The lost messages whose senders are about to be notified.
     var lossReports: [(from: Int, message: Message)] = []
     let electionTicks: Int
     let usesLeases: Bool
     var isHealed = false
-    /// Told what happens, in words, if somebody listens.
+    /// Receives a description of each event, if set.
     var narrate: ((String) -> Void)?
 
     package init(_ plan: SimulationPlan, narrate: ((String) -> Void)? = nil) {
@@ -35,7 +36,8 @@ package final class Simulation {
         self.narrate = narrate
         var random = RandomSource(seed: plan.seed)
         let voters = plan.replicas ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 6, 7])
-        // Half of the kinds in most runs: trouble of all kinds at once hides as much as it shows.
+        // Most runs have half of the kinds, because all faults at once hide as many bugs as they
+        // show.
         let some = Faults(rawValue: UInt32(truncatingIfNeeded: random.next()))
         let drawn = random.oneIn(4) ? .all : some.intersection(.all)
         let faults = plan.faults ?? drawn
@@ -139,7 +141,7 @@ package final class Simulation {
         }
     }
 
-    /// Does it now, or later if the process stands still, or never if it has ended since.
+    /// Runs `body` now, later if the process is paused, or never if it has ended since.
     private func whenRunning(
         _ place: Int,
         _ incarnation: Int,
@@ -209,7 +211,7 @@ package final class Simulation {
                 guard (try? node.forwardProposal([payload])) != nil else { return }
                 self.clients.forwarded(content)
             } catch {
-                // Refused: it must never be seen.
+                // The proposal was refused, so it must never be applied.
             }
         }
         return content

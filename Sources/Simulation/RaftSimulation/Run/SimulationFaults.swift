@@ -1,6 +1,6 @@
 import Raft
 
-/// What goes wrong, and is put right again, while a run lasts.
+/// Injects and heals faults during a run.
 extension Simulation {
     private enum Fault {
         case cut
@@ -33,7 +33,7 @@ extension Simulation {
         perform(random.pick(injector))
     }
 
-    /// Each as often as it is to be likely.
+    /// The enabled faults, each repeated in proportion to its probability.
     private var possibleFaults: [Fault] {
         let faults = conditions.faults
         var injector: [Fault] = []
@@ -52,7 +52,7 @@ extension Simulation {
         if faults.contains(.clocks) { injector += [.shiftClock] }
         if faults.contains(.leadership) {
             injector += [.transfer, .quiesce, .wake, .report]
-            // Both say that a leader's lease does not count.
+            // Both bypass a leader's lease.
             if !usesLeases { injector += [.campaign, .forgetLeader] }
         }
         return injector
@@ -98,7 +98,7 @@ extension Simulation {
             default: node.reportSnapshot(other, success: isGood)
             }
         }
-        // Whoever fell silent with a leader that then died is woken, sooner or later.
+        // Followers that quiesced under a leader that then crashed are woken sooner or later.
         if random.oneIn(2) { for other in replicas { with(other) { $0.wake() } } }
     }
 
@@ -124,16 +124,16 @@ extension Simulation {
 
     private func pause(_ replica: SimulatedReplica) {
         guard replica.isUp else { return }
-        // What it had to do waits for the end of the pause it is in, its ticks among it: a shorter
-        // one must not wake it before.
+        // Its pending events, ticks included, wait for the end of the current pause, so a shorter
+        // pause must not end it early.
         replica.pausedUntil = max(replica.pausedUntil, time + random.pick([50, 500, 3_000]))
-        // Its clock stood still with it, and it knows that when it wakes.
+        // Its clock was paused too, and it detects that when it resumes.
         if usesLeases { with(replica) { $0.onClockStall() } }
     }
 
     // MARK: - Disks
 
-    /// Whether a majority stays whole if this replica is not: of every configuration in force.
+    /// Whether every configuration in force keeps a sound majority without this replica.
     func canSpare(_ replica: SimulatedReplica) -> Bool {
         isHealable { $0 !== replica && self.isSound($0) }
     }
@@ -143,8 +143,8 @@ extension Simulation {
             && !(replica.isUp && replica.node.isAbstaining)
     }
 
-    /// Whether these replicas are a majority of every configuration some replica goes by, or will
-    /// once it has applied what is in its log.
+    /// Whether these replicas are a majority of every configuration that some replica uses, or will
+    /// use once it has applied its log.
     func isHealable(_ isSound: (SimulatedReplica) -> Bool) -> Bool {
         func decides(_ membership: Membership) -> Bool {
             membership.isDecided { id in replicas.contains { $0.id == id && isSound($0) } }
@@ -172,7 +172,7 @@ extension Simulation {
         if random.oneIn(6) {
             replica.disk.damageSnapshot()
         } else {
-            // A misdirected write spoils two entries: the one it hit and the one it missed.
+            // A misdirected write damages two entries: the one it hit and the one it missed.
             replica.disk.damageEntries(random.number(in: 1...2))
         }
         if random.oneIn(2) { crashAnywhere(replica, downFor: random.number(in: 1...500)) }
@@ -220,7 +220,7 @@ extension Simulation {
         else { return }
         with(leader) { node in
             _ = try? node.propose(change)
-            // A second one at once, which is to be refused.
+            // An immediate second change, which must be refused.
             if self.random.oneIn(3) { _ = try? node.propose(change) }
         }
     }

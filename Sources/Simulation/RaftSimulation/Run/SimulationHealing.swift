@@ -1,28 +1,29 @@
 import Raft
 
-/// The end of every run: all that can be mended is, and a majority must agree and serve again.
+/// Ends every run: heals all faults that can be healed, after which a majority must agree and serve
+/// again.
 extension Simulation {
-    /// How many election timeouts that may take.
+    /// The number of election timeouts that recovery may take.
     ///
-    /// With a window of one entry, a replica that has nothing takes a round trip for each: with the
-    /// slowest network and disk about 270 units of time on average, where the shortest timeout has
-    /// 400. Elections are won after a few draws of timeouts; a hundred of them lost in a row are no
-    /// bad luck, but candidates that keep each other from winning.
+    /// With a window of one entry, an empty replica needs a round trip per entry: with the slowest
+    /// network and disk about 270 units of time on average, where the shortest timeout is 400. An
+    /// election is won after a few draws of timeouts; a hundred lost in a row are not bad luck, but
+    /// candidates that keep each other from winning.
     private var recoveryTimeouts: Int {
         120 + (replicas.map { Int($0.disk.written.lastIndex.rawValue) }.max() ?? 0)
     }
 
-    /// More events than any group needs to become whole.
+    /// More events than any group needs to converge.
     private static let eventLimit = 1_000_000
 
     func heal() {
         narrate?("\(time) everything is mended")
-        // But a process that stands still: it goes on by itself, and its clock with it.
+        // A paused process is not healed: it resumes by itself, together with its clock.
         isHealed = true
         outcome.wasHealed = isHealable { self.isSound($0) }
         for place in blocked.indices { blocked[place] = false }
         conditions.calm()
-        // What is late already does not hold up what is sent from now on.
+        // Messages that are already delayed do not hold up those sent from now on.
         for link in lastArrival.indices { lastArrival[link] = min(lastArrival[link], time) }
         for replica in replicas {
             replica.disk.failsNextSync = false
@@ -61,8 +62,8 @@ extension Simulation {
         }
     }
 
-    /// What those who run a group do: they keep it busy, see changes through, and stop replicas
-    /// that are no members any more.
+    /// Acts as the group's operator: keeps it busy, completes membership changes, and stops removed
+    /// replicas.
     private func operate() {
         guard let leader else {
             for replica in replicas { restart(replica) }
@@ -70,7 +71,7 @@ extension Simulation {
         }
         let membership = leader.node.membership
         if !membership.isVoter(leader.id) {
-            // One that abstains would not take over.
+            // An abstaining replica would not take over.
             let candidates = replicas.filter { replica in
                 membership.isVoter(replica.id) && replica.isUp && !replica.node.isAbstaining
             }
@@ -96,7 +97,7 @@ extension Simulation {
         for _ in 0...max(0, lag.max() ?? 0) { propose(at: leader) }
     }
 
-    /// One leader, and every member that is there has what it has.
+    /// Whether there is one leader, and every remaining member has caught up with it.
     private var isWhole: Bool {
         guard let leader else { return false }
         let membership = leader.node.membership
@@ -113,11 +114,11 @@ extension Simulation {
         }
     }
 
-    /// Proposals and reads of the leader must get through now.
+    /// Checks that proposals and reads at the leader now succeed.
     ///
-    /// Clients try again after each election timeout, since any single try may fail in a correct
-    /// group: a leader refuses what is too much at once, and may have to hand over. A proposal
-    /// stands behind those of earlier tries only, as a whole group owes nothing, so the slowest
+    /// Clients retry after each election timeout, since any single attempt may fail in a correct
+    /// group: a leader refuses overload, and may have to transfer leadership. A converged group has
+    /// no backlog, so a proposal waits only for those of earlier attempts. Even the slowest
     /// settings (a window of one entry, each a round trip and two syncs: two timeouts at most)
     /// leave time for several in a row.
     private func serve() {

@@ -1,6 +1,6 @@
 import Raft
 
-/// What the network does to messages.
+/// Delays, reorders, duplicates and loses messages.
 extension Simulation {
     private func link(_ from: Int, _ to: Int) -> Int { from * replicas.count + to }
 
@@ -39,14 +39,14 @@ extension Simulation {
         queue.add(.deliver(slot: slot), at: arrival)
     }
 
-    /// Transports often know that a message was lost, and then say so.
+    /// Loses a message, and sometimes reports that to its sender, as transports do.
     private func lose(_ message: Message, from: Int) {
         narrate?("\(time) lost: \(words(message))")
         guard random.oneIn(4), replicas[from].isUp, checker.violations.isEmpty else { return }
         lossReports.append((from, message))
     }
 
-    /// Tells senders about losses; not while they are in the middle of something.
+    /// Reports losses to their senders; deferred so that no node is called reentrantly.
     func reportLosses() {
         while let (from, message) = lossReports.popLast() {
             with(replicas[from]) { node in
@@ -89,7 +89,7 @@ extension Simulation {
         with(replicas[from]) { $0.reportSnapshot(message.to, success: isGood) }
     }
 
-    /// Some refusals are what a correct group never gives reason for.
+    /// Reports the step errors that a correct group never causes.
     private func judge(_ error: RaftStepError, of id: ReplicaID, couldLack: Bool) {
         switch error {
         case .conflictsWithCommitted(let index, let commit):

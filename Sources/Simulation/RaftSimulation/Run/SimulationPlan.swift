@@ -1,11 +1,11 @@
-/// All there is to say about a run: the same plan is the same run, bit by bit.
+/// The parameters of a run; the same plan gives exactly the same run.
 package struct SimulationPlan: Sendable, Equatable {
     package var seed: UInt64
     /// How many voters the group starts with; nil lets the seed choose from 1 to 7.
     package var replicas: Int?
     /// How many events before everything is healed.
     package var events: Int
-    /// What may go wrong; nil lets the seed choose.
+    /// The enabled faults; nil lets the seed choose.
     package var faults: Faults?
     package var plant: PlantedBug?
 
@@ -35,7 +35,7 @@ package struct SimulationPlan: Sendable, Equatable {
     }
 }
 
-/// How a run went.
+/// The result of a run.
 package struct SimulationOutcome: Sendable, Equatable {
     package var violations: [Violation] = []
     /// Events, those of the time after healing included.
@@ -53,9 +53,9 @@ package struct SimulationOutcome: Sendable, Equatable {
     package var repairs = 0
     /// Whether a majority was left to be healed, so that it had to agree and serve again.
     package var wasHealed = false
-    /// Election timeouts from healing until the group was whole.
+    /// The election timeouts from healing until the group converged.
     package var timeoutsToHeal = 0
-    /// Folded from everything that happened.
+    /// A hash of all events.
     package var trace: UInt64 = 0
 
     package init() {}

@@ -1,10 +1,10 @@
 import Raft
 
-/// What a replica's process does: it takes Readies, writes, sends, applies, and comes and goes.
+/// Simulates a replica's process: it takes Readies, writes, sends, applies, crashes and restarts.
 extension Simulation {
     // MARK: - The Ready loop
 
-    /// Does something to a node, then everything the node wants done.
+    /// Runs `body` on a node, and then processes all of the node's Readies.
     func with(_ replica: SimulatedReplica, _ body: (inout RaftNode) throws -> Void) rethrows {
         guard replica.isUp else { return }
         defer { settle(replica) }
@@ -50,7 +50,7 @@ extension Simulation {
         outcome.trace ^= outcome.trace >> 31
     }
 
-    /// Takes into the trace what the run has come to, and how much chance it has used up.
+    /// Adds the run's final state, and the states of its random generators, to the trace.
     func foldEnd() {
         for replica in replicas {
             fold(replica.machine.hash)
@@ -113,7 +113,7 @@ extension Simulation {
             disk.failsNextSync = false
             narrate?("\(time) sync of \(replica.id) fails")
             guard plan.plant == .syncRetried else {
-                // Poisoned: nothing of it is acknowledged, and the process ends.
+                // After a failed sync nothing is acknowledged, and the process ends.
                 crashAnywhere(replica, downFor: random.number(in: 50...1_000))
                 return
             }
@@ -126,7 +126,7 @@ extension Simulation {
         with(replica) { _ in }
     }
 
-    /// Tells a replica that its writes are done.
+    /// Notifies a replica that its writes are done.
     private func report(_ writes: [DiskWrite], to replica: SimulatedReplica) {
         var number: UInt64?
         for write in writes {
@@ -144,7 +144,7 @@ extension Simulation {
         if let number { with(replica) { $0.onPersisted(number) } }
     }
 
-    /// Keeps a snapshot, and drops the log but for so many entries.
+    /// Takes a snapshot, and drops all but the last `count` applied entries.
     func compact(_ replica: SimulatedReplica, keeping count: Int) {
         let machine = replica.machine
         let start = replica.disk.written.startIndex
@@ -202,14 +202,14 @@ extension Simulation {
                 checker.violate(.acknowledgedExactlyOnce, "replica \(replica.id): \(wrong)")
             }
         }
-        // A machine that a violation has led astray must not mislead the core.
+        // After a violation the state machine may be wrong, and must not mislead the core.
         guard checker.violations.isEmpty else { return }
         let index = replica.machine.index
         with(replica) { $0.onApplied(index) }
         scheduleApply(replica)
     }
 
-    // MARK: - Coming and going
+    // MARK: - Starts and crashes
 
     func start(_ replica: SimulatedReplica) {
         do throws(RaftConfigurationError) {
@@ -229,7 +229,7 @@ extension Simulation {
         if !replica.isUp && !replica.isLost { start(replica) }
     }
 
-    /// The process ends; of what was not durable, any part may have been written.
+    /// Crashes the process; any number of its unsynced writes may survive.
     func crashAnywhere(_ replica: SimulatedReplica, downFor duration: Int) {
         crash(
             replica,

@@ -1,6 +1,7 @@
 import Platform
 
-/// The names of a simulated disk: those a process sees, and those a power cut leaves.
+/// The directory entries of a simulated disk: those that a process sees, and those that survive a
+/// power cut.
 struct DirectoryTree {
     enum Entry {
         case file(FileImage)
@@ -12,7 +13,7 @@ struct DirectoryTree {
         case unlink(String)
     }
 
-    /// What one call did to names of one directory; it survives whole or not at all.
+    /// The changes that one call made to one directory; they survive atomically.
     private struct Change {
         let directory: String
         let steps: [Step]
@@ -24,7 +25,7 @@ struct DirectoryTree {
     private var durable: Names = ["/": [:]]
     private var unsynced: [Change] = []
 
-    // MARK: Looking
+    // MARK: Lookups
 
     static func split(_ path: String) -> (directory: String, name: String) {
         guard let slash = path.lastIndex(of: "/") else { return ("/", path) }
@@ -52,7 +53,7 @@ struct DirectoryTree {
         return count
     }
 
-    /// Every file with its path, by path.
+    /// Every file with its path, sorted by path.
     var files: [(path: String, image: FileImage)] {
         var found: [(path: String, image: FileImage)] = []
         for directory in current.keys.sorted() {
@@ -64,7 +65,7 @@ struct DirectoryTree {
         return found
     }
 
-    /// The files that a power cut leaves in any case, with their names, in no order.
+    /// Whether a file that survives any power cut satisfies the predicate.
     func hasDurableFile(_ isMeant: (_ name: String, _ image: FileImage) -> Bool) -> Bool {
         durable.values.contains { names in
             names.contains { name, entry in
@@ -165,7 +166,7 @@ struct DirectoryTree {
             if survives && durable[change.directory] != nil { Self.apply(change, to: &durable) }
         }
         unsynced = []
-        // What lies below a directory that did not survive is gone with it.
+        // The contents of a directory that did not survive are lost with it.
         var reachable: Names = [:]
         var waiting = ["/"]
         while let directory = waiting.popLast() {

@@ -1,21 +1,21 @@
 import Glibc
 import Platform
 
-/// The bytes of a simulated file: what readers see, what the disk holds for certain, and what was
-/// written between.
+/// The bytes of a simulated file: those that readers see, those that are durable, and the unsynced
+/// changes.
 final class FileImage {
     private enum Change {
         case write(offset: Int, bytes: [UInt8])
         case resize(Int)
     }
 
-    /// What a reader gets.
+    /// The bytes that a reader gets.
     private(set) var bytes: [UInt8] = []
-    /// What a power cut leaves in any case.
+    /// The bytes that survive any power cut.
     private var durable: [UInt8] = []
-    /// What the last sync covered of it.
+    /// The range that the last sync wrote.
     private var lastSynced = 0..<0
-    /// What no sync has covered, in order.
+    /// The unsynced changes, in order.
     private var unsynced: [Change] = []
 
     /// By process, how often the file is open.
@@ -33,7 +33,7 @@ final class FileImage {
         unsynced.append(.resize(size))
     }
 
-    /// All that was written is durable.
+    /// Makes all writes durable.
     func sync() {
         guard !unsynced.isEmpty else { return }
         lastSynced = 0..<0
@@ -52,23 +52,25 @@ final class FileImage {
         unsynced.removeAll(keepingCapacity: true)
     }
 
-    /// A sync that fails: what was written is marked clean, wherever it is.
+    /// Fails a sync: the written pages are marked clean, whether or not they reached the disk.
     ///
-    /// Some sectors reach the disk and the others never will, whatever is synced later. Readers go
-    /// on seeing what was written, unless the cache has dropped it too.
+    /// Some sectors reach the disk and the others never will, whatever is synced later. Readers
+    /// still see the written bytes, unless the cache has dropped them too.
     func failSync(_ generator: inout SeededGenerator, sector: Int) {
         settle(&generator, sector: sector, keepsNothing: false)
         if generator.chance(1, in: 2) { bytes = durable }
     }
 
-    /// Only what is durable is left, and whatever else the disk happened to write.
+    /// Keeps only the durable bytes, and a random part of the unsynced changes.
     func losePower(_ generator: inout SeededGenerator, sector: Int, keepsNothing: Bool) {
         settle(&generator, sector: sector, keepsNothing: keepsNothing)
         bytes = durable
     }
 
-    /// Lets each unsynced sector reach the disk or not; sizes change in the order of their making,
-    /// and nothing written after a size that was lost is kept.
+    /// Randomly persists each unsynced sector.
+    ///
+    /// Size changes persist in order, and nothing that was written after a lost size change is
+    /// kept.
     private func settle(_ generator: inout SeededGenerator, sector: Int, keepsNothing: Bool) {
         let changes = unsynced
         unsynced = []
@@ -82,7 +84,7 @@ final class FileImage {
                 bytes.withUnsafeBytes { all in
                     var start = 0
                     while start < all.count {
-                        // Sectors are those of the disk, not of the write.
+                        // Sectors are aligned to the disk, not to the write.
                         let end = min(all.count, start + sector - (offset + start) % sector)
                         if generator.chance(1, in: 2) {
                             let part = UnsafeRawBufferPointer(rebasing: all[start..<end])
@@ -95,14 +97,14 @@ final class FileImage {
         }
     }
 
-    /// Changes bytes on the disk and in the cache, as no write of ours did.
+    /// Corrupts bytes on the disk and in the cache, outside of any write.
     func damage(_ body: (inout [UInt8]) -> Void) {
         body(&bytes)
         body(&durable)
     }
 
-    /// Whether what a power cut leaves in any case has these bytes somewhere; if only what
-    /// `isRecent` counts, in what was written not long ago.
+    /// Whether the durable bytes contain `needle`; with `isRecent`, only recently synced bytes are
+    /// searched.
     func durablyHolds(_ needle: [UInt8], isRecent: Bool) -> Bool {
         let from = isRecent ? max(0, lastSynced.lowerBound - Self.recentBytes) : 0
         let to = isRecent ? min(lastSynced.upperBound, durable.count) : durable.count

@@ -19,7 +19,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         case syncDirectory = "sync directory"
     }
 
-    /// How the disk may break its word; for checks of the checks.
+    /// The ways in which the disk may falsely report a sync; for testing the checks.
     package struct Lies: Sendable {
         package var aboutSync = false
         package var aboutDirectorySync = false
@@ -29,15 +29,15 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package let sectorBytes: Int
     package var lies = Lies()
-    /// Bytes all files together may have.
+    /// The maximum total size of all files.
     package var capacity = Int.max
     /// The power fails in the middle of this change, counted from now as 1.
     package var changesUntilPowerCut = Int.max
     /// The process is killed right after this change, counted from now as 1; the machine goes on.
     package var changesUntilKill = Int.max
-    /// Asked before each operation whether it shall fail.
+    /// Called before each operation; returns the reason for it to fail, if any.
     package var failure: ((Operation, _ path: String) -> FileError.Reason?)?
-    /// Shortens what a read of so many bytes gets.
+    /// Shortens the result of a read of `count` bytes.
     package var shortRead: ((_ path: String, _ offset: Int, _ count: Int) -> Int)?
     package private(set) var isOn = true
     package private(set) var syncs = 0
@@ -79,12 +79,12 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package func powerOn() {
         cutPower()
         let keepsNothing = generator.chance(1, in: 3)
-        // Files are settled with the names they had; a name that did not survive takes its with it.
+        // Files are settled under their current names; a file is lost if its name did not survive.
         for (_, image) in tree.files {
             image.losePower(&generator, sector: sectorBytes, keepsNothing: keepsNothing)
         }
         tree.losePower(&generator, keepsNothing: keepsNothing)
-        // Names from before the cut may come back to files that had none any more.
+        // The cut may have restored names of files that had been unlinked.
         for (_, image) in tree.files {
             image.losePower(&generator, sector: sectorBytes, keepsNothing: keepsNothing)
         }
@@ -92,7 +92,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         isOn = true
     }
 
-    /// The process is gone: what it held is free, what it wrote is as it left it.
+    /// Releases the ended process's locks and handles; its writes stay in the cache.
     func processEnded() {
         processes += 1
         hasProcess = false
@@ -105,7 +105,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         self.onEnd = onEnd
     }
 
-    // MARK: Looking and damaging
+    // MARK: Inspection and damage
 
     package var paths: [String] { tree.files.map(\.path) }
 
@@ -113,7 +113,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     package func contents(_ path: String) -> [UInt8] { tree.file(path)?.bytes ?? [] }
 
-    /// Another disk, with nothing on it, takes the place of this one; no process may use it.
+    /// Replaces the disk with an empty one; no process may be using it.
     package func replace() {
         precondition(!hasProcess, "a disk is replaced under a process")
         tree = DirectoryTree()
@@ -123,7 +123,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
 
     /// Whether a power cut now would leave a file with these bytes, whatever else it loses.
     package func durablyHolds(_ needle: [UInt8], inFilesEndingWith endings: [String]) -> Bool {
-        // Most often it was written a moment ago.
+        // The bytes were usually written recently, so those are searched first.
         [true, false].contains { isRecent in
             tree.hasDurableFile { name, image in
                 endings.contains(where: name.hasSuffix)
@@ -132,18 +132,18 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         }
     }
 
-    /// Changes a file on the disk, as no write did.
+    /// Corrupts a file on the disk, outside of any write.
     package func damage(_ path: String, _ body: (inout [UInt8]) -> Void) {
         tree.file(path)?.damage(body)
     }
 
-    /// Removes a file for good, as no call did; a process that has it open goes on using it.
+    /// Durably removes a file, outside of any call; a process that has it open can still use it.
     package func lose(_ path: String) {
         tree.unlink(path)
         tree.sync(Self.parent(of: path))
     }
 
-    /// Another disk with what a reader of this one sees now, to be examined at leisure.
+    /// A copy of the files as a reader sees them now, for later inspection.
     package func copy(of prefix: String = "/") -> SimulatedFileSystem {
         disk(with: tree.files.filter { $0.path.hasPrefix(prefix) })
     }
@@ -195,7 +195,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         try checkIncarnation(operation, path, process)
         charge(operation, bytes)
         if let reason = failure?(operation, path) { throw error(reason, operation, path) }
-        // Who was asked for a fault may have ended the process instead.
+        // The `failure` callback may have ended the process instead.
         try checkIncarnation(operation, path, process)
         guard operation != .read else { return false }
         if changesUntilPowerCut != .max { changesUntilPowerCut -= 1 }
@@ -216,7 +216,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     /// The power fails now if it was to fail in this operation.
     fileprivate func end(_ isCut: Bool, _ operation: Operation, _ path: String) throws(FileError) {
         if changesUntilKill <= 0 {
-            // What was done is done; the process does not see it.
+            // The operation has taken effect, but the process does not see its result.
             onEnd?()
             return
         }
@@ -443,7 +443,7 @@ private struct SimulatedVolume: Volume {
     func sync() throws(FileError) { try system.syncVolume(path) }
 }
 
-/// Gives a lock back when nobody holds it any more.
+/// Releases a lock when its last holder is gone.
 private final class HeldPath {
     private let release: () -> Void
     init(_ release: @escaping () -> Void) { self.release = release }

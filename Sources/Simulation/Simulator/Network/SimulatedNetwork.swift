@@ -8,13 +8,13 @@ package final class SimulatedNetwork {
         let port: UInt16
     }
 
-    /// The way from one host to another.
+    /// The route from one host to another.
     private struct Link: Hashable {
         let from: String
         let to: String
     }
 
-    /// Bytes on their way or unread, after which a writer waits.
+    /// The bytes in flight or unread, beyond which a writer waits.
     static let windowBytes = 256 << 10
     private static let firstPort: UInt16 = 40_000
     private static let connectTimeout = Int64.seconds(2)
@@ -24,17 +24,17 @@ package final class SimulatedNetwork {
     unowned let simulation: Simulation
     /// The least time a piece takes.
     package var latency = Int64.microseconds(30)
-    /// What it may take beyond that.
+    /// The maximum additional time that a piece takes.
     package var jitter = Int64.microseconds(200)
     /// The largest piece that arrives at once.
     package var maxPieceBytes = 32 << 10
     private var listeners: [Binding: SimulatedListener] = [:]
     private var cut: Set<Link> = []
-    /// What each piece takes longer on a clogged way.
+    /// The extra delay of each piece on a clogged route.
     private var clogs: [Link: Int64] = [:]
-    /// Of how many pieces one is lost on a way that loses some.
+    /// On a lossy route, one in this many pieces is lost.
     private var losses: [Link: Int] = [:]
-    /// Bytes per second of each connection on a slow way.
+    /// Bytes per second of each connection on a slow route.
     private var bandwidths: [Link: Int] = [:]
     /// Open connections in the order they were made.
     private var connections: [Connection] = []
@@ -63,7 +63,7 @@ package final class SimulatedNetwork {
         return more / 2 + Int64(simulation.generator.below(max(1, Int(more))))
     }
 
-    /// How long it takes until a piece is sent the time that it arrives.
+    /// The delay that retransmissions add before a piece gets through.
     private func drawRetransmissions(_ link: Link) -> Int64 {
         guard let pieces = losses[link] else { return 0 }
         var (waited, timeout) = (Int64(0), Self.retransmissionTimeout)
@@ -87,7 +87,7 @@ package final class SimulatedNetwork {
         cut.insert(Link(from: source, to: target))
     }
 
-    /// Mends what was cut between the two hosts, in both directions.
+    /// Heals the partition between the two hosts, in both directions.
     package func heal(_ a: String, _ b: String) {
         let ways = [Link(from: a, to: b), Link(from: b, to: a)]
         guard ways.contains(where: cut.contains) else { return }
@@ -98,16 +98,16 @@ package final class SimulatedNetwork {
         }
     }
 
-    /// Each piece takes about so much longer on its way from one host to the other; 0 for no longer.
+    /// Delays each piece from one host to the other by about `nanoseconds`; 0 removes the delay.
     package func clog(from source: String, to target: String, by nanoseconds: Int64) {
         let link = Link(from: source, to: target)
         clogs[link] = nanoseconds > 0 ? nanoseconds : nil
     }
 
-    /// One of so many pieces is lost on its way from one host to the other; `nil` for none.
+    /// Loses one in `pieces` pieces from one host to the other; `nil` for none.
     ///
-    /// Connections show a loss as TCP does: what was lost is sent again after a while, and what
-    /// follows it waits.
+    /// Connections handle a loss as TCP does: the piece is retransmitted after a while, and later
+    /// pieces wait for it.
     package func lose(oneOf pieces: Int?, from source: String, to target: String) {
         losses[Link(from: source, to: target)] = pieces
     }
@@ -117,7 +117,7 @@ package final class SimulatedNetwork {
         bandwidths[Link(from: source, to: target)] = bytesPerSecond
     }
 
-    /// How long so many bytes occupy their connection.
+    /// How long sending `bytes` occupies a connection.
     func transmissionTime(of bytes: Int, from source: String, to target: String) -> Int64 {
         guard !bandwidths.isEmpty, let rate = bandwidths[Link(from: source, to: target)] else {
             return 0
@@ -152,8 +152,8 @@ package final class SimulatedNetwork {
         breakConnections { $0.client === chosen.client }
     }
 
-    /// A process has ended: what it had sent is still delivered, as the kernel does, and then the end
-    /// of its connections.
+    /// Closes an ended process's connections; as with a kernel, the bytes that it had sent are
+    /// delivered first.
     func hostEnded(_ incarnation: MachineIncarnation) {
         for (binding, listener) in listeners where listener.incarnation === incarnation {
             listeners[binding] = nil

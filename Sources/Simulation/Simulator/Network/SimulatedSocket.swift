@@ -1,7 +1,7 @@
 import Bytes
 import Platform
 
-/// One end of a simulated connection: what arrived, and what is on its way here.
+/// One end of a simulated connection, with the bytes that have arrived and those in flight to it.
 final class ConnectionEnd {
     private enum Piece {
         case bytes([UInt8])
@@ -15,14 +15,14 @@ final class ConnectionEnd {
     weak var other: ConnectionEnd? {
         didSet { if let other { source = other.incarnation.host } }
     }
-    /// Where what arrives here comes from.
+    /// The host that sends to this end.
     private var source = ""
-    /// On its way here, by rising time.
+    /// The pieces in flight to this end, by ascending time.
     private var flight: [(time: Int64, piece: Piece)] = []
     private var lastArrival: Int64 = 0
     private var arrived: [UInt8] = []
     private var firstUnread = 0
-    /// Bytes here or on their way here.
+    /// The bytes that are unread or in flight to this end.
     private var pending = 0
     private var hasEnded = false
     private(set) var hasFailed = false
@@ -40,7 +40,7 @@ final class ConnectionEnd {
     var isReadable: Bool { firstUnread < arrived.count || hasEnded || isOver }
     var hasCapacity: Bool { pending < SimulatedNetwork.windowBytes || isOver }
 
-    // MARK: On the way
+    // MARK: In flight
 
     /// Sends bytes here, in pieces that arrive one after the other.
     func send(_ bytes: UnsafeRawBufferPointer) {
@@ -73,7 +73,7 @@ final class ConnectionEnd {
         simulation.after(lastArrival - simulation.clock.now) { [weak self] in self?.deliver() }
     }
 
-    /// Takes in what is due, unless the network is cut.
+    /// Receives the pieces that are due, unless the network is cut.
     func deliver() {
         guard !network.isCut(from: source, to: incarnation.host) else { return }
         let now = network.simulation.clock.now
@@ -114,7 +114,7 @@ final class ConnectionEnd {
 
     // MARK: Ending
 
-    /// The connection breaks; what was on its way is lost.
+    /// Breaks the connection; the pieces in flight are lost.
     func fail() {
         hasFailed = true
         flight = []
