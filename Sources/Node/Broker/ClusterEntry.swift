@@ -16,7 +16,7 @@ import WriteAheadLog
 
 /// The part of a start that ends when the cluster has registered the node and it may serve.
 struct ClusterEntry {
-    /// For how long a node whose metadata has forked stays up: other partitions may need its votes.
+    /// How long a node whose metadata has forked stays up: other partitions may need its votes.
     private static let votingTime = Int64.seconds(3)
 
     let gate: ProduceGate
@@ -72,7 +72,8 @@ struct ClusterEntry {
         )
     }
 
-    /// Takes part in the metadata's group, registers as a broker, and starts what is placed here.
+    /// Joins the metadata group, registers as a broker, and starts the replicas assigned to this
+    /// node.
     func run(listeners: [ListenerSettings]) async throws {
         do {
             try await enter(listeners: listeners)
@@ -106,9 +107,9 @@ struct ClusterEntry {
             TrialStart.announce(settings.broker, in: boot.log)
         }
         settings.startup.enter(.registering)
-        // Leaders fill the log from now on, however long registering takes. But a damaged file is all
-        // that tells of what groups may have lost which the metadata does not name yet.
-        // A restore fills it too before a standalone node's partitions lead.
+        // Leaders fill the WAL from now on, however long registering takes, and so does a restore
+        // before a standalone node's partitions lead. But a damaged file must stay: it is the only
+        // evidence of possible losses in groups that the metadata does not name yet.
         let reclaimsEarly =
             (network != nil || boot.restoreFile != nil) && boot.recovered.damage.isEmpty
         if reclaimsEarly { await follower.startReclaiming() }
@@ -147,7 +148,8 @@ struct ClusterEntry {
         await ListenerRegistration(advertised, of: registration, in: metadata)
             .start(isAlone: network == nil)
         await control.startDuties()
-        // What is there beside a metadata log that began just now is not for this node to judge.
+        // A node whose metadata log has only just begun must not remove the other data that it
+        // finds.
         if mayBeOld { sweepOnceCurrent() }
         settings.startup.enter(.restoring)
         try await MetadataRestorer(
@@ -169,7 +171,7 @@ struct ClusterEntry {
         await control.clock.start()
     }
 
-    /// Returns whether what the node applies first may be out of date.
+    /// Returns whether the metadata that the node applies first may be out of date.
     private func startMetadata() async throws -> Bool {
         // A node that joins learns the voters from their leader.
         let voters =
@@ -199,7 +201,7 @@ struct ClusterEntry {
             } else if let formation {
                 (beginning, votedUpTo) = try await formation.introduce()
             }
-            // Before its first vote, the directory says which cluster it has joined.
+            // Before the node's first vote, the directory records which cluster it has joined.
             if properties != boot.directory.properties {
                 try await properties.write(boot.platform.files, on: environment.segmentWriter)
             }
@@ -210,7 +212,7 @@ struct ClusterEntry {
             votedUpTo: votedUpTo,
             rollback: boot.rollback
         )
-        // What a joiner is told first happened long ago.
+        // An added replica first receives entries that may be long outdated.
         if case .addedReplica = beginning { return true }
         return remembered != nil || boot.rollback != nil
     }
@@ -261,14 +263,15 @@ struct ClusterEntry {
         ).start()
     }
 
-    /// The directory's, with the cluster's id as far as it is known now.
+    /// The directory's properties, with the cluster's id as far as it is known now.
     private var properties: DirectoryProperties {
         var properties = boot.directory.properties
         properties.clusterUUID = network?.admission.cluster ?? published.current.clusterUUID
         return properties
     }
 
-    /// From now on a start that finds nothing of the metadata knows that the log is lost.
+    /// Marks the directory as registered, so that a later start without metadata knows that the log
+    /// is lost.
     private func rememberRegistration() async throws(FileError) {
         let (files, worker) = (boot.platform.files, environment.segmentWriter)
         var properties = boot.directory.properties

@@ -11,7 +11,7 @@ import RaftRuntime
 import ServerDefaults
 import WriteAheadLog
 
-/// The metadata, and what the node does as a member of its cluster.
+/// The metadata, and the node's duties as a member of its cluster.
 struct ControlLayer: Sendable {
     let metadata: MetadataService
     let cache: MetadataCache
@@ -22,7 +22,7 @@ struct ControlLayer: Sendable {
     let clock: ClockKeeper
     /// `nil` on a standalone node.
     let discovery: MemberDiscovery?
-    /// Likewise.
+    /// `nil` on a standalone node.
     let duties: ClusterDuties?
 
     init(_ boot: NodeBoot, _ partitions: PartitionLayer) {
@@ -86,7 +86,7 @@ struct ControlLayer: Sendable {
         return ClusterFormation(network: network, discovery: discovery)
     }
 
-    /// Once the node is registered.
+    /// Call this once the node is registered.
     func startDuties() async {
         guard let network = cluster.network, let duties else { return }
         await duties.start(cache.leaders)

@@ -5,7 +5,7 @@ import NodeCore
 import ShareDelivery
 
 extension LinkService {
-    /// The control plane of links; ``start(calls:gate:)`` follows.
+    /// Creates the control plane of links; call ``start(calls:gate:)`` next.
     init(
         _ boot: NodeBoot,
         _ partitions: PartitionLayer,

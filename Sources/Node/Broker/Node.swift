@@ -18,13 +18,13 @@ import WriteAheadLog
 
 /// A whole broker in one process: everything between its data directory and its listener.
 package final class Node: Sendable {
-    /// What a node is made with.
+    /// The settings of a node.
     package struct Settings: Sendable {
         package var broker: BrokerSettings
         package var wal: WALConfiguration
         package var groups: GroupSettings
         package var transactions = TransactionSettings()
-        /// The other nodes; `nil` for a node that is its whole cluster.
+        /// The other nodes; `nil` for a standalone node.
         package var cluster: ClusterSettings?
         package var links = LinkSettings()
         package var rack: String?
@@ -53,7 +53,7 @@ package final class Node: Sendable {
         }
     }
 
-    /// As they are bound.
+    /// The listeners with their bound addresses.
     package let listeners: [ListenerSettings]
     /// The address of the first listener.
     package var address: SocketAddress { listeners[0].address }
@@ -73,7 +73,7 @@ package final class Node: Sendable {
     private let undoLayer: UndoLayer
     /// Runs for as long as it is held.
     private let scrubber: Scrubber
-    /// Held for as long as the node lives.
+    /// Held for the lifetime of the node.
     private let directoryLock: any AnyObject & Sendable
 
     /// Recovers what the data directory holds, starts every partition, and listens.
@@ -204,7 +204,8 @@ package final class Node: Sendable {
         console.service.activity.start(release: release)
     }
 
-    /// With very many partitions, what a stop does not write in that time the next start replays.
+    /// The time limit for flushing at a stop; with very many partitions, the next start replays the
+    /// rest.
     private static let flushNanoseconds = Int64.seconds(10)
 
     /// Stops taking requests, writes everything into segments and closes the log.

@@ -9,7 +9,8 @@ import RaftRuntime
 import ServerDefaults
 import WriteAheadLog
 
-/// What a start has opened, and what the layers are built from; it lasts only for the start.
+/// The resources that a start has opened, from which the layers are built; it lasts only for the
+/// start.
 struct NodeBoot {
     let settings: Node.Settings
     let platform: any HostPlatform
@@ -27,7 +28,7 @@ struct NodeBoot {
     let log = Logger("broker")
 
     var nodeID: Int32 { settings.broker.nodeID }
-    /// Whatever exists once per node runs here.
+    /// The loop for everything that exists once per node.
     var loop: EventLoop { platform.loops[0] }
     var rollback: Rollback? { network?.admission.current.record.rollback }
 

@@ -20,7 +20,7 @@ import WriteCaching
 
 /// The shards, each with the features that observe its partitions.
 struct PartitionLayer: Sendable {
-    /// That of the first loop.
+    /// The environment of the first loop.
     let environment: ShardEnvironment
     let features: MaintenanceEnvironment
     let verifier: TransactionVerifier
@@ -95,7 +95,7 @@ struct PartitionLayer: Sendable {
         )
     }
 
-    /// Before any partition starts.
+    /// Must be called before any partition starts.
     private func addFeatures(to shard: isolated PartitionShard) -> ShardMaintenance {
         shard.features.states = RegisteredStates.all
         shard.features.transactionVerifier = verifier

@@ -6,7 +6,7 @@ import RaftRuntime
 import ServerDefaults
 import WriteAheadLog
 
-/// The write-ahead log as a start has opened it, and what it holds of each Raft group.
+/// The write-ahead log as a start has opened it, and its recovered state per Raft group.
 struct RecoveredWAL: Sendable {
     let wal: GroupCommitWAL
     let groups: RecoveredGroups

@@ -2,7 +2,7 @@ import ClusterMetadata
 import NodeCore
 import Platform
 
-/// What `chronik-server try`, whose ports have no login, adds to a start.
+/// The additional startup steps of `chronik-server try`, whose ports have no login.
 enum TrialStart {
     /// Refuses data that had a login, or is a cluster's.
     ///

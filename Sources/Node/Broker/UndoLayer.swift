@@ -6,7 +6,7 @@ import Partitions
 import Platform
 import Undo
 
-/// What lists, undoes and purges acts, and keeps them within their time and space.
+/// The services that list, undo and purge acts, and keep them within their time and space limits.
 struct UndoLayer: Sendable {
     let service: UndoService
     private let keeper: UndoKeeper

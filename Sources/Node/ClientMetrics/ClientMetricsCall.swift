@@ -29,7 +29,7 @@ package struct ClientReport: Equatable, Sendable, BinaryCodable {
     package let origin: ClientOrigin
     package let state: State
     package let error: ErrorCode
-    /// Of its last push.
+    /// The age of the instance's last push.
     package let ageMilliseconds: Int64
     package let intervalMilliseconds: Int32
     package let seriesCount: Int32

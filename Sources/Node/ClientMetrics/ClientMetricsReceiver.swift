@@ -12,7 +12,7 @@ import Synchronization
 package struct ClientPush: Sendable {
     package var instance = KafkaUUID.zero
     package var subscriptionID: Int32 = 0
-    /// The client is closing, and sends this one whenever that is.
+    /// The client is closing, and sends this push regardless of its interval.
     package var isTerminating = false
     package var compression: Int8 = 0
     package var payload = ByteSlice()
@@ -20,7 +20,7 @@ package struct ClientPush: Sendable {
     package init() {}
 }
 
-/// Tells clients what to push, and keeps what they push (KIP-714).
+/// Assigns subscriptions to clients, and keeps the metrics that they push (KIP-714).
 ///
 /// Its methods match patterns, decompress and decode, so no event loop calls them.
 package final class ClientMetricsReceiver: Sendable {
@@ -135,7 +135,7 @@ package final class ClientMetricsReceiver: Sendable {
         let configs = published.read { $0.clientMetricsConfigs }
         let all = compiled.withLock { compiled in
             if compiled.configs != configs {
-                // The metadata's leader has compiled each before it committed it.
+                // The metadata leader has compiled each subscription before committing it.
                 let valid = configs.values.compactMap { try? ClientMetricsSubscription($0) }
                 compiled = Compiled(configs: configs, subscriptions: valid)
             }

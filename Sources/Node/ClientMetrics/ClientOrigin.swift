@@ -1,7 +1,7 @@
 import KafkaWire
 import Security
 
-/// Who sent a telemetry request; every text is printable and short.
+/// The sender of a telemetry request; every text is printable and short.
 package struct ClientOrigin: Equatable, Sendable {
     package static let maxTextBytes = 255
 

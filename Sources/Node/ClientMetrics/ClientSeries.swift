@@ -1,7 +1,7 @@
 import Platform
 import Synchronization
 
-/// Shows what clients push among the node's metrics, by client id.
+/// Exposes the pushed client metrics among the node's metrics, by client id.
 ///
 /// A client chooses only the values of labels, never the name of a metric or of a label.
 package final class ClientSeries: Sendable {
@@ -15,7 +15,8 @@ package final class ClientSeries: Sendable {
 
     private let receiver: ClientMetricsReceiver
     private let maxSeries: Int
-    /// Apart from the rest, so that the registry does not hold the receiver, which holds it.
+    /// A separate object, so that the registry does not retain the receiver, which retains the
+    /// registry.
     private let last = LastScrape()
 
     private final class LastScrape: Sendable { let scrape = Mutex(Scrape()) }

@@ -2,7 +2,7 @@ import ClusterMetadata
 import KafkaWire
 import Platform
 
-/// What all subscriptions that match a client ask of it together.
+/// The union of all subscriptions that match a client.
 package struct ClientSubscription: Equatable, Sendable {
     /// Sorted prefixes of names, or only `*`; empty if the client is to push nothing.
     package let metrics: [String]

@@ -6,7 +6,7 @@ import Platform
 ///
 /// When it is full, new instances are refused: evicting would let one client displace all others.
 struct ClientTable: Sendable {
-    /// An instance id is no secret, so it names an instance only together with its owner.
+    /// An instance id is not secret, so it identifies an instance only together with its owner.
     struct Key: Hashable {
         let id: KafkaUUID
         let principal: String
@@ -76,8 +76,8 @@ struct ClientTable: Sendable {
 
     /// Replaces an instance and its values.
     ///
-    /// - Returns: How many points the counters had no place for; `nil`, with nothing changed, if the
-    ///   table is full.
+    /// - Returns: How many points exceeded the limit on counters; `nil`, with nothing changed, if
+    ///   the table is full.
     mutating func store(_ pushed: Instance, _ points: [DataPoint], as key: Key) -> Int? {
         let old = instances[key]
         guard old != nil || instances.count < Self.maxInstances else { return nil }
@@ -98,7 +98,7 @@ struct ClientTable: Sendable {
             let counted = point.kind == .total && point.value >= last ? last : 0
             sums[point.key, default: 0] += point.value - counted
         }
-        // Or a total would be counted again after a push without it.
+        // Otherwise a total would be counted again after a push without it.
         if points.isEmpty { new.series = old?.series.filter { $1.kind != .gauge } ?? [:] }
         growth += new.bytes - (old?.bytes ?? 0)
         guard bytes + growth <= maxBytes else { return nil }

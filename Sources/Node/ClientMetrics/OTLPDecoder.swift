@@ -41,7 +41,7 @@ struct DataPoint: Equatable, Sendable {
 ///     AnyValue         1 string, 2 bool, 3 int64, 4 double
 struct OTLPDecoder {
     static let maxPoints = 2_000
-    /// Of a name, and of the attributes of a point together.
+    /// The limit for a name, and for the attributes of a point together.
     static let maxTextBytes = 512
 
     private(set) var points: [DataPoint] = []

@@ -44,7 +44,7 @@ package struct SupportedAPIs {
     let survivors: SurvivorRequests
     let removal: NodeRemoval
     let quotas: ClientQuotas
-    /// As they are bound.
+    /// The listeners with their bound addresses.
     let listeners: [ListenerSettings]
     let hasObjectStore: Bool
     let worker: Worker

@@ -5,8 +5,8 @@ import KafkaServer
 import NodeCore
 import RecordAPIs
 
-/// ApiVersions: what this broker speaks, which is exactly what works, and the feature level
-/// (KIP-35, KIP-511, KIP-584, KIP-1242).
+/// ApiVersions: the API versions that this broker supports, and the feature level (KIP-35, KIP-511,
+/// KIP-584, KIP-1242).
 struct ApiVersionsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...5
 
@@ -48,7 +48,7 @@ struct ApiVersionsHandler: RequestHandler {
         let level = published.read { $0.featureLevel }
         response.supportedFeatures = supportedFeatures(version: context.apiVersion)
         response.finalizedFeatures = Self.finalizedFeatures(at: level)
-        // The level only rises, so it orders the answers of all nodes.
+        // The level only rises, so it orders the responses of all nodes.
         response.finalizedFeaturesEpoch = Int64(level.rawValue - FeatureLevel.initial.rawValue)
         return response
     }

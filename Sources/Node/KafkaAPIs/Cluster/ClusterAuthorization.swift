@@ -3,7 +3,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-// What the requests about the cluster as a whole need.
+// The permissions that requests about the cluster as a whole need.
 
 /// Nothing: a client asks before it logs in.
 extension ApiVersionsRequest: AuthorizedRequest {

@@ -72,7 +72,7 @@ struct DescribeClusterHandler: RequestHandler {
         return response
     }
 
-    /// Only of what the client may describe.
+    /// Covers only the resources that the client may describe.
     private func cutOverDetails(_ asked: ByteSlice, _ access: Access) async -> JSONValue {
         let image = cache.image
         let topics = Set(

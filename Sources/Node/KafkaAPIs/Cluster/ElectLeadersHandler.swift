@@ -26,7 +26,7 @@ struct ElectLeadersHandler: RequestHandler {
 
     private enum Plan {
         case decided(Outcome)
-        /// Without a node, the survivor.
+        /// `nil` elects the survivor.
         case elect(Int32?)
     }
 

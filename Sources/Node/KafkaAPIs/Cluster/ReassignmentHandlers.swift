@@ -7,11 +7,11 @@ import NodeCore
 import RecordAPIs
 import Security
 
-/// AlterPartitionReassignments: other replicas for partitions, or a reassignment taken back
+/// AlterPartitionReassignments: reassigns partitions' replicas, or cancels a reassignment
 /// (KIP-455).
 ///
-/// Answered once the metadata has it; ListPartitionReassignments tells when the replicas have
-/// followed.
+/// It responds once the metadata has the change; ListPartitionReassignments shows when the replicas
+/// have followed.
 struct AlterPartitionReassignmentsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
 
@@ -64,9 +64,10 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         return response
     }
 
-    /// Checks against the metadata as of now, then reassigns what passed.
+    /// Checks against current metadata, then reassigns the partitions that passed.
     ///
-    /// The check is not part of the command, so that a metadata leader of any release can decide it.
+    /// The check is not part of the command, so that a metadata leader of any release can decide
+    /// it.
     private func reassignKeepingReplicationFactors(
         _ asked: [MetadataCommand.PartitionReassignment],
         for client: ClientIdentity

@@ -6,11 +6,11 @@ import Platform
 import RecordAPIs
 import Synchronization
 
-/// Makes the clients of a node that hears no majority try another node.
+/// Makes the clients of a node that is cut off from the majority try another node.
 ///
-/// Clients look for leaders over a connection they have, so the node closes one that keeps asking.
-/// That helps only if the majority runs elsewhere. Otherwise it takes the client's last connection,
-/// and librdkafka then drops all its brokers, which can deadlock it.
+/// Clients look for leaders over an existing connection, so the node closes a connection that keeps
+/// asking. That helps only if the majority runs elsewhere. Otherwise it closes the client's last
+/// connection, and librdkafka then drops all its brokers, which can deadlock it.
 final class NodeIsolation: Sendable {
     private static let timeout = Int64.seconds(1)
     /// Finite, because a firewall can refuse connections to a node that runs.

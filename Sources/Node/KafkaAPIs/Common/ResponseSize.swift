@@ -2,7 +2,8 @@ import RecordAPIs
 
 /// A lower bound of the size of a response that is being built.
 ///
-/// Stops a handler that gathers much per requested entry before it holds what could not be sent.
+/// It stops a handler that gathers much data per requested entry before it holds more than could be
+/// sent.
 struct ResponseSize {
     private let limit: Int
     private var bytes = 0

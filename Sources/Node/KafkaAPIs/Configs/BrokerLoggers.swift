@@ -27,7 +27,7 @@ enum BrokerLoggers {
         let thresholds = try alterations.map(threshold)
         guard !validateOnly else { return }
         for (alteration, threshold) in zip(alterations, thresholds) {
-            // Logged first: the new level may silence this line.
+            // Logged first: the new level may suppress this line.
             log.warning(
                 "a client changed a log level",
                 ["name": alteration.key, "to": threshold?.kafkaName ?? "that of the root"]

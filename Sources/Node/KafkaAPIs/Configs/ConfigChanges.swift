@@ -100,7 +100,7 @@ struct ConfigChanges {
             }
             try BrokerLoggers.apply(alterations, validateOnly: true)
             guard !validateOnly else { return }
-            // Audited first: the new levels may silence the audit log.
+            // Audited first: the new levels may suppress the audit log.
             for audited in change.audited(code: 0) { context.access.audit(audited) }
             return try BrokerLoggers.apply(alterations, validateOnly: false)
         }

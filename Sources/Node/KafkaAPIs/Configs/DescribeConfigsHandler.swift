@@ -125,7 +125,7 @@ struct DescribeConfigsHandler: RequestHandler {
                 dynamicBroker: image.brokerConfigs,
                 staticBroker: settings.brokerConfigs
             )
-            // As in Kafka, this resource has only what was set for it.
+            // As in Kafka, this resource has only the keys that were set for it.
             return Self.brokerKeys(lookup).filter { $0.source == .dynamicDefaultBroker }
         case .broker(let id):
             let lookup = ConfigurationLookup(

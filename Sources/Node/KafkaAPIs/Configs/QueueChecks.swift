@@ -5,7 +5,7 @@ import Platform
 import Security
 import ShareDelivery
 
-/// What the requests about configurations check, audit and report for share groups.
+/// The checks, audits and warnings for share groups in configuration requests.
 struct QueueChecks: Sendable {
     private static let maxWarnings = 100
 

@@ -23,7 +23,7 @@ extension DescribeShareGroupOffsetsRequest: AuthorizedRequest {
 /// As in OffsetFetch, a group, topic or partition without state has the offset -1 and no error.
 struct DescribeShareGroupOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
-    /// Of the delivery states in one response, which the last may exceed.
+    /// The size limit for the delivery states in one response, which the last state may exceed.
     private static let maxProgressBytes = 2 << 20
     let cache: MetadataCache
     let groups: GroupService

@@ -102,7 +102,7 @@ struct FindCoordinatorHandler: RequestHandler {
                     .init(.coordinatorNotAvailable, "the metadata has no leader at the moment")
                 )
             }
-            // Of all refusals the one that librdkafka does not take for a reason to ask again.
+            // This is the only error that librdkafka does not retry.
             return .failure(
                 .init(
                     .clusterAuthorizationFailed,

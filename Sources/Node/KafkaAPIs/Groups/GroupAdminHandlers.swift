@@ -7,7 +7,7 @@ import KafkaServer
 import NodeCore
 import RecordAPIs
 
-/// ListGroups: of every coordinator on this node.
+/// ListGroups: the groups of every coordinator on this node.
 struct ListGroupsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...5
     let groups: GroupService

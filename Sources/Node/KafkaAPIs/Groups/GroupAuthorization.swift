@@ -4,7 +4,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-// What the requests about groups and their offsets need.
+// The permissions that requests about groups and their offsets need.
 
 /// Describe on each group or transactional id.
 extension FindCoordinatorRequest: AuthorizedRequest {

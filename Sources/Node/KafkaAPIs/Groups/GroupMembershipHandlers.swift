@@ -7,7 +7,7 @@ import KafkaProtocol
 import KafkaServer
 import RecordAPIs
 
-/// JoinGroup: answers when the rebalance is over.
+/// JoinGroup: responds when the rebalance is over.
 struct JoinGroupHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...9
     let cache: MetadataCache
@@ -67,14 +67,14 @@ struct SyncGroupHandler: RequestHandler {
         if case .sync(let response) = reply { return response }
         let refusal = await groups.refusal(ofMemberIn: request.groupId)
         var response = SyncGroupResponse()
-        // Old clients do not expect to hear of loading here; they join again at the same node.
+        // Old clients do not expect a loading error here; they join again at the same node.
         response.errorCode =
             (refusal == .coordinatorLoadInProgress ? .rebalanceInProgress : refusal).rawValue
         return response
     }
 }
 
-/// Heartbeat: a member's sign of life, and how it learns of a rebalance.
+/// Heartbeat: keeps a member's session alive, and notifies it of a rebalance.
 struct HeartbeatHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...4
     let groups: GroupService
@@ -87,7 +87,7 @@ struct HeartbeatHandler: RequestHandler {
         if case .heartbeat(let response) = reply { return response }
         let refusal = await groups.refusal(ofMemberIn: request.groupId)
         var response = HeartbeatResponse()
-        // Like Kafka: clients do not expect to hear of loading here, and their sessions begin anew.
+        // Like Kafka: clients do not expect a loading error here, and their sessions begin anew.
         response.errorCode = (refusal == .coordinatorLoadInProgress ? .none : refusal).rawValue
         return response
     }

@@ -8,13 +8,13 @@ import KafkaServer
 import RecordAPIs
 import Security
 
-/// OffsetCommit: durable before it is answered.
+/// OffsetCommit: responds once the offsets are durable.
 struct OffsetCommitHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 2...10
     let cache: MetadataCache
     let groups: GroupService
 
-    /// Commits of one connection are begun side by side, and must keep their order.
+    /// Commits of one connection are begun concurrently, and must keep their order.
     ///
     /// They do because a loop runs jobs in order and each commit passes the same awaits on its way
     /// to the coordinator: add no conditional `await` before that.

@@ -10,9 +10,9 @@ import NodeCore
 import RecordAPIs
 import Security
 
-/// OffsetFetch: of some partitions or all, of one group or from version 8 several.
+/// OffsetFetch: the offsets of some partitions or all, of one group or from version 8 several.
 ///
-/// A group, topic or partition that is named more than once is answered once.
+/// A group, topic or partition that is named more than once appears once in the response.
 struct OffsetFetchHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...10
     let cache: MetadataCache
@@ -22,7 +22,7 @@ struct OffsetFetchHandler: RequestHandler {
     private typealias RequestedTopic = OffsetFetchRequest.OffsetFetchRequestTopics
     private typealias GroupResponse = OffsetFetchResponse.OffsetFetchResponseGroup
 
-    /// Who asks for a group's offsets.
+    /// The client that asks for a group's offsets.
     private struct Reader: Sendable {
         let group: String
         var memberID: String?
@@ -202,7 +202,7 @@ struct OffsetFetchHandler: RequestHandler {
         var found = try await committed(for: reader, requested)
         var image = cache.image
         if found.contains(where: { $0.hasStale(in: image) }) {
-            // Either the topic was deleted or this node has not heard of it yet.
+            // Either the topic was deleted or this node has not learned of it yet.
             do {
                 image = try await metadata.linearizableImage()
             } catch {
@@ -229,11 +229,11 @@ struct OffsetFetchHandler: RequestHandler {
         _ requested: [TopicOffsets]?
     ) async throws(Refusal) -> [TopicOffsets] {
         let group = reader.group
-        // The client may have sent a commit right before, and not waited for the answer.
+        // The client may have sent a commit right before, and not waited for the response.
         _ = await groups.request(key: group) { coordinator, token, _ in
             coordinator.awaitCommits(of: group, token: token)
         }
-        // Another may coordinate the group by now, and have later commits.
+        // Another node may coordinate the group by now, and have later commits.
         guard await groups.confirmsLead(key: group),
             let result = await groups.read(key: group, { Self.read($0, reader, requested) })
         else { throw Refusal(code: await groups.refusal(key: group)) }

@@ -5,7 +5,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-// What the requests to the coordinator of a share group need.
+// The permissions that requests to the coordinator of a share group need.
 
 /// Read on the group, and Describe on each topic that it names.
 extension ShareGroupHeartbeatRequest: AuthorizedRequest {

@@ -11,7 +11,8 @@ import Security
 /// StreamsGroupHeartbeat: membership and the assignment of tasks in Kafka Streams (KIP-1071).
 struct StreamsGroupHeartbeatHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
-    /// Milliseconds after which a member asks again whose internal topics are being created.
+    /// The heartbeat interval, in milliseconds, for a member whose internal topics are being
+    /// created.
     private static let creationPollInterval: Int32 = 500
 
     let groups: GroupService

@@ -34,7 +34,7 @@ final class StreamsTopicCreations: Sendable {
         self.clock = clock
     }
 
-    /// Returns at once: with why the topics are not being created, or `nil` if they are.
+    /// Returns at once, with the reason why the topics are not being created, or `nil` if they are.
     func begin(_ topics: [Topic], of group: String, for context: RequestContext) -> String? {
         for topic in topics where context.access.denial(ofCreating: topic.name) != nil {
             return "creating \(topic.name) needs Create on that topic or on the cluster"

@@ -65,7 +65,7 @@ extension DeleteRecordsRequest: AdministrativeRequest {
     package func changes(_ response: DeleteRecordsResponse) -> [AdministrativeChange] {
         zip(topics, response.topics).flatMap { topic, results in
             zip(topic.partitions, results.partitions).map { asked, result in
-                // By the new start, items that did not move it are repeats.
+                // Naming the new start turns items that did not move it into repeats.
                 let start = result.errorCode == 0 ? result.lowWatermark : asked.offset
                 return AdministrativeChange(
                     "topic:\(topic.name)",

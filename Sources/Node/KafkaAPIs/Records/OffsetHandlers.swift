@@ -165,7 +165,7 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
             reply.partitions = topic.partitions.map { _ in Entry() }
             return reply
         }
-        // Each leader asks the others whether it still leads: many at the same time.
+        // Each leader confirms its leadership with its followers, so many lookups run concurrently.
         await withTaskGroup(of: (topic: Int, place: Int, entry: Entry).self) { group in
             var started = 0
             for (number, topic) in request.topics.enumerated() {

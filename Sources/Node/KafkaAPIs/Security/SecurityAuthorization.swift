@@ -4,7 +4,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-// What the requests about logins, users, ACLs and quotas need.
+// The permissions that requests about logins, users, ACLs and quotas need.
 
 /// Nothing: it is part of a login.
 extension SaslHandshakeRequest: AuthorizedRequest {
@@ -62,7 +62,7 @@ extension DeleteAclsRequest: AdministrativeRequest {
     package func changes(_ response: DeleteAclsResponse) -> [AdministrativeChange] {
         zip(filters, response.filterResults).flatMap { filter, result in
             guard result.errorCode == 0 else {
-                // After a timeout only the filter says what may be gone.
+                // After a timeout only the filter shows which ACLs may be gone.
                 let (principal, host) = (
                     filter.principalFilter ?? "any", filter.hostFilter ?? "any"
                 )

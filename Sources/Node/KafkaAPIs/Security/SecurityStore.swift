@@ -5,7 +5,7 @@ import KafkaProtocol
 import Platform
 import Security
 
-/// How handlers read and change the replicated users, ACLs and quotas.
+/// Reads and changes the replicated users, ACLs and quotas for the handlers.
 struct SecurityStore {
     /// The records of one item of a request, or why it is invalid.
     typealias Change = Result<[SecurityRecord], MetadataError>

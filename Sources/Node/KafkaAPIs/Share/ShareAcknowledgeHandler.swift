@@ -5,7 +5,7 @@ import NodeCore
 import RecordAPIs
 import ShareDelivery
 
-/// ShareAcknowledge: ends or renews locks, and answers once that is committed (KIP-932).
+/// ShareAcknowledge: ends or renews locks, and responds once that is committed (KIP-932).
 struct ShareAcknowledgeHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 1...2
 

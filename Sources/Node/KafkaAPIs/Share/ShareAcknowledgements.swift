@@ -2,7 +2,7 @@ import KafkaMessages
 import KafkaProtocol
 import ShareDelivery
 
-/// What ShareFetch and ShareAcknowledge say of a range of offsets.
+/// The acknowledgement of a range of offsets in ShareFetch or ShareAcknowledge.
 protocol AcknowledgementBatch {
     var firstOffset: Int64 { get }
     var lastOffset: Int64 { get }

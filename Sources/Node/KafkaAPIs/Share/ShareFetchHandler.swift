@@ -9,7 +9,8 @@ import ShareDelivery
 
 /// ShareFetch: commits the acknowledgements that it carries, then acquires records (KIP-932).
 ///
-/// It answers as soon as it has any record, whatever its `minBytes`: locks run from the acquisition.
+/// It responds as soon as it has any record, whatever its `minBytes`: locks run from the
+/// acquisition.
 struct ShareFetchHandler: CallbackHandler {
     static let versions: ClosedRange<Int16> = 1...2
 

@@ -11,7 +11,7 @@ import ShareDelivery
 
 /// The steps that ShareFetch and ShareAcknowledge have in common.
 struct ShareRequests: Sendable {
-    /// Then the outcome of an acknowledgement is reported as unknown.
+    /// After this time the outcome of an acknowledgement is reported as unknown.
     private static let commitTimeoutMs: Int32 = 15_000
     /// As in Kafka, whose clients send a UUID.
     private static let maxMemberIDBytes = 36
@@ -106,7 +106,7 @@ struct ShareRequests: Sendable {
         return errors
     }
 
-    /// Who leads instead, for a client that came to the wrong node (KIP-951).
+    /// Returns the current leader, for a client that came to the wrong node (KIP-951).
     func leader(of id: SharePartitionID, after errors: ShareError?...) -> KnownLeader? {
         guard errors.contains(where: { $0?.code == .notLeaderOrFollower }) else { return nil }
         let image = cache.image

@@ -7,7 +7,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-/// CreatePartitions: adds partitions to a topic; there is no taking them away.
+/// CreatePartitions: adds partitions to a topic; they cannot be removed.
 struct CreatePartitionsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...3
 
@@ -34,7 +34,7 @@ struct CreatePartitionsHandler: RequestHandler {
         return response
     }
 
-    /// The distinct topics of the request, and what became of each.
+    /// Returns the distinct topics of the request, and the outcome for each.
     private func grow(
         _ request: CreatePartitionsRequest,
         _ quota: inout MutationQuota,

@@ -8,7 +8,7 @@ import RecordAPIs
 import Security
 import ServerDefaults
 
-/// CreateTopics: answers once the topics' partitions have leaders.
+/// CreateTopics: responds once the topics' partitions have leaders.
 struct CreateTopicsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...7
 

@@ -117,7 +117,7 @@ struct DeleteTopicsHandler: RequestHandler {
         )
     }
 
-    /// The time that a lookup takes would tell whether a forbidden name exists.
+    /// The time that a lookup takes would reveal whether a forbidden name exists.
     private static func mayLookUp(_ asked: Asked, _ access: Access) -> Bool {
         guard let name = asked.name else { return true }
         return access.allows(.delete, on: .cluster) || access.allows(.describe, on: .topic(name))

@@ -3,15 +3,16 @@ import NodeCore
 import Platform
 import Synchronization
 
-/// Holds the description of a new partition until its first leader serves.
+/// Delays the description of a new partition until its first leader serves.
 ///
-/// A node that is named earlier refuses produces, and with acks=0 nobody sends them again. A client
-/// that is given no leader may not ask again for a second.
+/// A node that is named as leader earlier refuses produces, and with acks=0 they are not resent. A
+/// client that is given no leader may not ask again for a second.
 final class FirstElections: Sendable {
     private static let timeout = Int64.seconds(2)
 
     private let published: PublishedImage
-    /// Groups up to this one have had their time: one that cannot elect must not delay every request.
+    /// Groups up to this one have timed out once: a group that cannot elect must not delay every
+    /// request.
     private let lastOverdue = Atomic<UInt64>(0)
 
     init(published: PublishedImage) { self.published = published }

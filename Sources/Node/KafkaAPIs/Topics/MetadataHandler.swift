@@ -8,7 +8,7 @@ import Platform
 import RecordAPIs
 import Security
 
-/// Metadata: brokers, topics, partitions and who leads them; makes a topic that is asked for and
+/// Metadata: brokers, topics, partitions and their leaders; creates a requested topic that is
 /// missing, where that is allowed.
 struct MetadataHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...13

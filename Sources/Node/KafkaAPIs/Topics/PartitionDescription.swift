@@ -3,7 +3,7 @@ import ControlPlane
 import KafkaProtocol
 import RecordAPIs
 
-/// What Metadata and DescribeTopicPartitions say of a partition.
+/// A partition as Metadata and DescribeTopicPartitions describe it.
 struct PartitionDescription {
     /// -1 while there is none.
     let leader: Int32
@@ -37,7 +37,7 @@ struct PartitionDescription {
     /// Why no partitions are described under a name that no topic has.
     static func error(ofMissingTopic name: String) -> ErrorCode {
         do {
-            // Clients wait for an unknown topic, in vain if there can be none of the name.
+            // Clients wait for an unknown topic, which is futile if the name is invalid.
             try TopicName.check(name)
             return .unknownTopicOrPartition
         } catch {

@@ -4,7 +4,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-// What the requests about topics need.
+// The permissions that requests about topics need.
 
 /// Describe on each topic, and Create on it or on the cluster to have it created.
 extension MetadataRequest: AuthorizedRequest {
@@ -27,7 +27,7 @@ extension Access {
     }
 }
 
-/// Create on each topic or on the cluster, and DescribeConfigs on a topic to be told its settings.
+/// Create on each topic or on the cluster, and DescribeConfigs on a topic to receive its settings.
 extension CreateTopicsRequest: AdministrativeRequest {
     private typealias Result = CreateTopicsResponse.CreatableTopicResult
 

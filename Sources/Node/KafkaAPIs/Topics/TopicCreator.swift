@@ -6,7 +6,7 @@ import NodeCore
 import Security
 import ServerDefaults
 
-/// Makes a topic and waits until its partitions can be used.
+/// Creates a topic and waits until its partitions can be used.
 package final class TopicCreator: Sendable {
     private let cache: MetadataCache
     private let metadata: MetadataService
@@ -20,7 +20,7 @@ package final class TopicCreator: Sendable {
 
     var defaultPartitions: Int { Int(settings.options.defaultPartitions) }
 
-    /// Makes a topic with the defaults; without a client, for the node itself.
+    /// Creates a topic with the defaults; without a client, for the node itself.
     package func createOnDemand(
         _ name: String,
         for client: ClientIdentity? = nil
@@ -30,7 +30,7 @@ package final class TopicCreator: Sendable {
             topic.partitions = partitions
             topic.configs = [
                 ("retention.bytes", "-1"), ("retention.ms", "-1"),
-                // What a snapshot stands for goes by whole segments.
+                // The log below a snapshot is deleted in whole segments.
                 ("segment.bytes", "16777216"),
             ]
         }
@@ -57,7 +57,7 @@ package final class TopicCreator: Sendable {
         return least > settings.defaultReplicationFactor ? Int16(clamping: least) : -1
     }
 
-    /// The topic that was made; with `validateOnly`, what would have been.
+    /// Returns the created topic; with `validateOnly`, the topic that would have been created.
     func create(
         _ topic: NewTopic,
         validateOnly: Bool = false,

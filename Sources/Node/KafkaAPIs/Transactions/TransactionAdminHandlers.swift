@@ -57,11 +57,11 @@ struct DescribeTransactionsHandler: RequestHandler {
     }
 }
 
-/// ListTransactions: of every coordinator on this node.
+/// ListTransactions: the transactions of every coordinator on this node.
 struct ListTransactionsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
 
-    /// With the two states that Kafka has only in passing, and no id has here.
+    /// Includes the two transient states of Kafka, which no id has here.
     private static let stateNames = Set(
         TransactionState.allCases.map(\.name) + ["Dead", "PrepareEpochFence"]
     )

@@ -4,7 +4,7 @@ import NodeCore
 import RecordAPIs
 import Security
 
-// What the requests of idempotent and transactional producers need.
+// The permissions that requests of idempotent and transactional producers need.
 
 /// Write on the transactional id; without one, IdempotentWrite or Write on any topic (KIP-679).
 extension InitProducerIdRequest: AuthorizedRequest {
