@@ -4,10 +4,10 @@ import Security
 package protocol AdminAccess: Sendable {
     var audit: AuditLog { get }
 
-    /// Checks a password off the caller's thread; a rejection is audited and returns late.
+    /// Checks a password on another thread; a rejection is audited and delayed.
     func logIn(user: [UInt8], password: [UInt8], from client: ClientIdentity) async -> AdminLogin
 
-    /// Returns once a caller may learn that its credentials are wrong.
+    /// Waits for the delay that precedes the rejection of wrong credentials.
     func delayRejection() async
 
     /// True for everybody unless authorization is enabled; callable on any thread.
@@ -24,7 +24,7 @@ package protocol AdminAccess: Sendable {
     /// Whether no group, existing or not, is hidden from the client.
     func mayDescribeEveryGroup(_ client: ClientIdentity) -> Bool
 
-    /// Whether no ACL applies to the client, as to a super user.
+    /// Whether the client is exempt from all ACLs, like a super user.
     func isUnrestricted(_ client: ClientIdentity) -> Bool
 
     /// Whether the client may describe the group that a metric's label names.
@@ -39,7 +39,7 @@ extension AdminAccess {
     }
 }
 
-/// What the check of a password came to.
+/// The result of a password check.
 package enum AdminLogin: Sendable, Equatable {
     case accepted(Principal)
     case rejected

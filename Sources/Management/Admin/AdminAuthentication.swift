@@ -2,17 +2,18 @@ import Authentication
 import Bytes
 import Security
 
-/// Which credentials the admin server takes, besides its token.
+/// The credentials that the admin server accepts besides its token.
 package enum AdminUsers: Sendable, Equatable {
     /// Clients do not authenticate on this node. Without a token every request is served.
     case none
-    /// HTTP Basic with the stored users; without a token also requests without credentials.
+    /// HTTP Basic with the stored users. Without a token, requests without credentials are served
+    /// too.
     case optional
     /// HTTP Basic with the stored users.
     case required
 }
 
-/// Reads the credentials of a request, and says what they are worth without asking the node.
+/// Reads and classifies the credentials of a request, without asking the node.
 struct AdminAuthentication: Sendable {
     enum Credentials: Equatable {
         case token
@@ -23,9 +24,9 @@ struct AdminAuthentication: Sendable {
         case invalid(mechanism: String, reason: String)
     }
 
-    /// The token's holder in the audit log; no ACL applies to it.
+    /// The principal of the token's holder in the audit log; no ACL applies to it.
     static let tokenPrincipal = Principal("Token:admin") ?? .anonymous
-    /// In lower case, which the name of no Kafka listener is.
+    /// The listener name is in lower case, so it differs from that of every Kafka listener.
     static let listener = "admin"
 
     let token: AdminToken?
@@ -48,12 +49,13 @@ struct AdminAuthentication: Sendable {
                 let colon = pair.firstIndex(of: UInt8(ascii: ":"))
             else { return .invalid(mechanism: "Basic", reason: "not Base64 of name:password") }
             return .password(user: Array(pair[..<colon]), password: Array(pair[(colon + 1)...]))
-        // The scheme is not named: a header without one begins with the secret.
+        // The reason omits the scheme, because a header without a scheme begins with the secret.
         default: return .invalid(mechanism: "HTTP", reason: "unsupported scheme")
         }
     }
 
-    /// The same for missing and for wrong credentials, and for known and unknown users.
+    /// The 401 response, which is the same for missing and wrong credentials, and for known and
+    /// unknown users.
     var challenge: AdminResponse {
         let bearer = "the header 'Authorization: Bearer TOKEN'"
         guard users != .none else {

@@ -1,6 +1,6 @@
 import Security
 
-/// Who sent a request, and what the ACLs let them do and see.
+/// The sender of a request, and what the ACLs let it do and see.
 struct AdminCaller: Sendable {
     private static let kindsNamingGroups = ["dead_letter", "share_", "queue_", "link_"]
 
@@ -22,17 +22,17 @@ struct AdminCaller: Sendable {
         let seesEveryTopic = acls.mayDescribeEveryTopic(identity)
         return SampleFilter.filter(text) { label, value in
             switch label {
-            // An empty label is an absent one.
+            // An empty label counts as absent.
             case .topic: value.isEmpty || seesEveryTopic || mayDescribe(topic: value)
             case .group: acls.mayDescribeGroup(identity, labelled: value)
             }
         }
     }
 
-    /// The problems whose details the caller may read.
+    /// The issues whose details the caller may read.
     ///
     /// A node's conditions and the errors of an object store may name any partition, and the
-    /// conditions of share groups and links any group too.
+    /// conditions of share groups and links may also name any group.
     func visible(_ issues: [ClusterHealth.Issue]) -> [ClusterHealth.Issue] {
         lazy var seesEveryTopic = acls?.mayDescribeEveryTopic(identity) ?? true
         lazy var seesEveryGroup = acls?.mayDescribeEveryGroup(identity) ?? true

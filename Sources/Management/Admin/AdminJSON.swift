@@ -1,6 +1,6 @@
 import Platform
 
-/// How the values of ``AdminView`` look as JSON.
+/// The JSON forms of the values of ``AdminView``.
 extension ClusterMembers {
     var json: JSONValue {
         .object([
@@ -51,7 +51,7 @@ extension PartitionStatus {
 }
 
 extension NodeFarewell {
-    /// `fact`: what is true of the node if it is done.
+    /// The HTTP response; `fact` names the JSON member that is true on success.
     func response(of node: Int32, _ fact: String) -> AdminResponse {
         switch self {
         case .done: .json(.object(["node": .integer(node), fact: .bool(true)]))

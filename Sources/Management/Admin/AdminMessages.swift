@@ -1,24 +1,24 @@
 import Platform
 import Security
 
-/// An HTTP request, reduced to what the routes look at.
+/// An HTTP request, reduced to the parts that the routes use.
 package struct AdminRequest: Sendable {
     package var method: String
-    /// Without the query, percent escapes undone.
+    /// The path without the query, percent-decoded.
     package var path: String
-    /// The parts of the path, split before the escapes were undone.
+    /// The segments of the path, split before percent-decoding.
     package var segments: [String] = []
     package var authorization: String?
-    /// Only on a port that asks for client certificates.
+    /// The client's certificate chain; set only on a port that asks for client certificates.
     package var certificate: (any PresentedChain)?
-    /// The page a browser sends the request for.
+    /// The `Origin` header: the page for which a browser sends the request.
     package var origin: String?
     /// The name and port that the client used to reach the server.
     package var host: String?
     /// The client's IP address.
     package var clientHost: String
     package var body: [UInt8] = []
-    /// Under `/admin`, only the list of acts reads any of these: its query.
+    /// Under `/admin`, only the list of acts reads the query, and no route reads the fields below.
     package var query: [Argument] = []
     package var cookies: String?
     /// `Sec-Fetch-Site`: how the page that sends the request relates to this origin.
@@ -26,7 +26,7 @@ package struct AdminRequest: Sendable {
     /// `X-Chronik-Console`.
     package var consoleKey: String?
 
-    /// Percent escapes undone.
+    /// A query argument, percent-decoded.
     package typealias Argument = (name: String, value: String)
 
     package init(
@@ -54,7 +54,7 @@ package struct AdminRequest: Sendable {
     }
 }
 
-/// What goes back.
+/// An HTTP response.
 package struct AdminResponse: Sendable, Equatable {
     package var status: Int
     package var contentType: String
@@ -70,7 +70,7 @@ package struct AdminResponse: Sendable, Equatable {
         AdminResponse(status: status, contentType: "application/json", body: value.text + "\n")
     }
 
-    /// Every error is one JSON object with its status and what would be right.
+    /// An error response: one JSON object with the status and a message that names the remedy.
     package static func error(_ status: Int, _ message: String) -> AdminResponse {
         .json(.object(["error": .string(message), "status": .integer(status)]), status: status)
     }
@@ -86,10 +86,10 @@ package struct AdminResponse: Sendable, Equatable {
     }
 }
 
-/// How a request is answered: at once, or after asking the node.
+/// How a request gets its response: at once, or after asking the node.
 package enum AdminOutcome: Sendable {
     case now(AdminResponse)
-    /// Runs on an event loop; what it returns writes the response elsewhere.
+    /// Runs on an event loop, and returns a closure that renders the response on another thread.
     case asking(@Sendable () async -> @Sendable () -> AdminResponse)
     /// Like `asking`, for a request that waits for the object store or a link's source, and so gets more time.
     case askingStore(@Sendable () async -> @Sendable () -> AdminResponse)

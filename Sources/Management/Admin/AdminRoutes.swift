@@ -2,7 +2,7 @@ import Platform
 import Security
 import Synchronization
 
-/// Finds the route of a request and says how it is answered; knows nothing of connections.
+/// Routes a request and decides how it gets its response, independently of connections.
 ///
 /// | route | method | needs, on the cluster |
 /// |---|---|---|
@@ -66,7 +66,7 @@ package final class AdminRoutes: Sendable {
             }
         }
 
-        /// What a change is made to, for the audit log.
+        /// The resource that the route changes, for the audit log.
         var resource: String {
             switch self {
             case .transfer(let topic, _, _), .elect(let topic, _, _, _): "topic:\(topic)"
@@ -123,7 +123,8 @@ package final class AdminRoutes: Sendable {
     private let published = Mutex<Published?>(nil)
     private let startup = Mutex<(any StartupView)?>(nil)
 
-    /// `hosts` guard a server that serves requests without credentials; any name reaches another.
+    /// `hosts` restricts only a server that serves requests without credentials; others accept any
+    /// name.
     package init(
         token: AdminToken?,
         users: AdminUsers = .none,
@@ -137,7 +138,7 @@ package final class AdminRoutes: Sendable {
         }
     }
 
-    /// From now on the node answers; until then, and after ``withdraw()``, it is not ready.
+    /// Makes the node serve requests; before this call, and after ``withdraw()``, it is not ready.
     package func publish(
         _ node: any AdminView,
         access: (any AdminAccess)? = nil,
@@ -162,7 +163,7 @@ package final class AdminRoutes: Sendable {
         }
     }
 
-    /// Until the node is published, `/readyz` says what its start waits for.
+    /// Makes `/readyz` report what the node's start waits for, until the node is published.
     package func follow(_ view: any StartupView) { startup.withLock { $0 = view } }
 
     package func withdraw() {
@@ -265,7 +266,7 @@ package final class AdminRoutes: Sendable {
                     .adding("Allow", allowed)
             )
         }
-        // A page in a browser on this machine must not give orders to the node.
+        // A web page in a browser on this machine must not be able to control the node.
         if method == "POST", request.origin != nil {
             return .now(.error(403, "requests of web pages are refused"))
         }
@@ -283,7 +284,7 @@ package final class AdminRoutes: Sendable {
             return .now(.error(403, message))
         }
         return Self.ask(node, route, request, caller) { response in
-            // Whatever the status: a change that timed out may still take effect.
+            // Audited for every status, because a change that timed out may still take effect.
             let detail = "status \(response.status)"
             audit?.changed(caller.identity, request: name, resource: route.resource, detail: detail)
             return { response }

@@ -2,7 +2,7 @@
 package struct AdminToken: Sendable {
     private let bytes: [UInt8]
 
-    /// `nil` when it could not be carried in a header, or could be guessed.
+    /// `nil` if the text cannot be carried in a header, or is short enough to guess.
     package init?(_ text: String) {
         guard text.utf8.count >= 16, text.utf8.count <= 1024,
             text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f })
@@ -12,7 +12,7 @@ package struct AdminToken: Sendable {
 
     /// Whether the value of an Authorization header is `Bearer` and this token.
     ///
-    /// Takes the same time whatever part of the token is right.
+    /// The comparison takes the same time however much of the token is right.
     package func admits(_ authorization: String?) -> Bool {
         let header = AuthorizationHeader(authorization)
         guard header.scheme == "bearer" else { return false }

@@ -1,35 +1,36 @@
 import Platform
 
-/// What a node knows of itself and its cluster, asked for by the admin server.
+/// A node's view of itself and its cluster, which the admin server queries.
 ///
-/// Every method is called from a task on an event loop; those that take long suspend. An answer
-/// that does not come within the server's deadline is a 503 to the client, and is dropped.
+/// Every method is called from a task on an event loop; slow ones suspend. If a result does not
+/// come within the server's deadline, the client gets a 503 and the result is dropped.
 package protocol AdminView: Sendable {
     var metrics: MetricsRegistry { get }
 
-    /// Reads what ``metrics`` tells of event loops; called before they are printed.
+    /// Reads the values in ``metrics`` that come from event loops; called before they are printed.
     func sampleMetrics() async
 
-    /// Why nothing but a restart can help; `nil` as long as the node may get well by itself.
+    /// Why only a restart can help; `nil` as long as the node may recover by itself.
     var reasonToRestart: String? { get }
 
     /// Whether the node serves clients now; asked often, so it must be cheap.
     func readiness() async -> Readiness
-    /// Whether it also has caught up, so that another node may stop.
+    /// Whether the node is ready and its replicas have caught up, so that another node may stop.
     func replicaReadiness() async -> Readiness
     func members() async -> ClusterMembers
     /// Every partition of the cluster, sorted by topic and number.
     func partitions() async -> [PartitionStatus]
     func health() async -> ClusterHealth
-    /// Moves the leadership of a partition; returns once it has moved or will not.
+    /// Moves the leadership of a partition; returns once the transfer has succeeded or failed.
     func transferLeadership(
         topic: String,
         partition: Int32,
         to node: Int32
     ) async -> LeadershipTransfer
-    /// One for each partition that has no majority.
+    /// A plan for each partition that has no majority.
     func survivorPlans() async -> [SurvivorPlan]
-    /// Lets such a partition go on from its survivor, which must be `node` if that is given.
+    /// Lets a partition without a majority continue from its survivor, which must be `node` if
+    /// given.
     func electSurvivor(
         topic: String,
         partition: Int32,
@@ -40,7 +41,7 @@ package protocol AdminView: Sendable {
     func replaceNode(_ id: Int32) async -> NodeFarewell
     /// A draining node gets no new replica, and hands its leaderships over.
     func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell
-    /// Takes a node without replicas out of the cluster, for good; it must be down or draining.
+    /// Permanently removes a node without replicas from the cluster; it must be down or draining.
     func removeNode(_ id: Int32) async -> NodeFarewell
     /// Fences the clusters that this one was restored or copied from.
     func takeOverBucket() async -> BucketTakeover
@@ -51,7 +52,7 @@ package protocol AdminView: Sendable {
     func verifyRecoveryPoint(_ id: String, from position: Int) async -> VerificationOutcome
 }
 
-/// What became of the wish to go on without a node, or without its data directory.
+/// The result of a request to replace, drain or remove a node.
 package enum NodeFarewell: Sendable, Equatable {
     case done
     case unknownNode
@@ -67,7 +68,7 @@ package enum Readiness: Sendable, Equatable {
 
 /// The nodes of a cluster, as one of them sees them.
 package struct ClusterMembers: Sendable, Equatable {
-    /// Where the clients of one listener are told to connect.
+    /// A listener and its advertised address.
     package struct Listener: Sendable, Equatable {
         package var name: String
         package var securityProtocol: String
@@ -82,25 +83,26 @@ package struct ClusterMembers: Sendable, Equatable {
 
     package struct Member: Sendable, Equatable {
         package var id: Int32
-        /// That of the listener PLAINTEXT, or else of the first; known once it has registered.
+        /// The address of the listener PLAINTEXT, or else of the first; known once the node has
+        /// registered.
         package var kafkaAddress: String?
         package var listeners: [Listener]
         /// Where other nodes connect; a standalone node has none.
         package var raftAddress: String?
         package var rack: String?
         package var isRegistered: Bool
-        /// The leader of the metadata does not hear it.
+        /// Whether the metadata leader gets no heartbeats from the node.
         package var isFenced: Bool
-        /// It has said that it will stop.
+        /// Whether the node has announced that it will stop.
         package var isStopping: Bool
-        /// Its vote counts where the metadata is decided.
+        /// Whether the node votes in the metadata's Raft group.
         package var isVoter: Bool
-        /// The node that answers hears it.
+        /// Whether the responding node gets heartbeats from this one.
         package var isAlive: Bool
         package var isDraining: Bool
-        /// Its release; unknown of a node that is down or runs 0.1.0.
+        /// The node's release; unknown if the node is down or runs 0.1.0.
         package var version: String?
-        /// The highest feature level that it has registered with.
+        /// The highest feature level that the node has registered with.
         package var maxFeatureLevel: Int16?
 
         package init(
@@ -134,17 +136,17 @@ package struct ClusterMembers: Sendable, Equatable {
         }
     }
 
-    /// As Kafka's clients see it.
+    /// The cluster id that Kafka clients see.
     package var clusterID: String
     /// The random id, from feature level 3 on.
     package var clusterUUID: String?
-    /// The node that answers.
+    /// The responding node.
     package var nodeID: Int32
     /// The leader of the metadata, while there is one.
     package var metadataLeader: Int32?
-    /// The finalized one.
+    /// The finalized feature level.
     package var featureLevel: Int16
-    /// By id.
+    /// Sorted by id.
     package var members: [Member]
 
     package init(
@@ -164,7 +166,7 @@ package struct ClusterMembers: Sendable, Equatable {
     }
 }
 
-/// One partition, as the node that answers knows it.
+/// One partition, as the responding node sees it.
 package struct PartitionStatus: Sendable, Equatable {
     /// Where the records of a tiered replica are; the two ranges may overlap.
     package struct Tiering: Sendable, Equatable {
@@ -185,7 +187,7 @@ package struct PartitionStatus: Sendable, Equatable {
     package var leaderEpoch: Int32
     package var replicas: [Int32]
     package var inSyncReplicas: [Int32]
-    /// Known to replicas only.
+    /// Known only if the responding node has a replica.
     package var logStartOffset: Int64?
     package var highWatermark: Int64?
     package var tiering: Tiering?
@@ -229,7 +231,7 @@ package struct DamagedRecords: Sendable, Hashable {
     }
 }
 
-/// Everything that is wrong with a cluster; healthy when nothing is.
+/// All issues of a cluster, which is healthy when it has none.
 package struct ClusterHealth: Sendable, Equatable {
     package enum Issue: Sendable, Hashable {
         case leaderless(topic: String, partition: Int32)
@@ -239,24 +241,26 @@ package struct ClusterHealth: Sendable, Equatable {
         /// The node's replica could not be started, or has failed.
         case offline(node: Int32, topic: String, partition: Int32)
         case damaged(node: Int32, DamagedRecords)
-        /// A node cannot use the object store; without a node, recovery points are in trouble.
+        /// A node cannot use the object store; without a node, the issue concerns recovery points.
         case objectStore(node: Int32?, String)
-        /// What a part of a node has found; `kind` is in snake case.
+        /// A condition that a component of a node reports; `kind` is in snake case.
         case condition(node: Int32, kind: String, message: String)
         /// Partitions of the topic have one replica, in a cluster of several; `nodes` could take more.
         case oneReplica(topic: String, nodes: [Int32])
         /// Partitions of the topic have two replicas, and so need both.
         case twoReplicas(topic: String)
-        /// It has no leader, and a replica that lost cached writes votes only together with all others.
+        /// The partition has no leader, and a replica that lost cached writes votes only together
+        /// with all others.
         case awaitsReplicas(topic: String, partition: Int32)
         case cachedWriteLoss(topic: String, partition: Int32, CachedWrites.Losses)
-        /// What an act keeps of the topic has replicas that are not in sync, offline or damaged.
+        /// The topic's data that is kept for undo has replicas that are not in sync, offline or
+        /// damaged.
         case keptTopic(topic: String, description: String)
-        /// The write-ahead log of the node that responds.
+        /// The write-ahead log of the responding node has failed, or is full.
         case logFailed(node: Int32), logFull(node: Int32)
-        /// All that a node of release 0.1.0 says about its offline replicas.
+        /// A node of release 0.1.0 has offline replicas, which it does not name.
         case hasOffline(node: Int32)
-        /// What has no name of its own, as a sentence.
+        /// An issue without a case of its own, as a sentence.
         case other(String)
     }
 
@@ -264,15 +268,15 @@ package struct ClusterHealth: Sendable, Equatable {
         "the write-ahead log could not be written; nothing is acknowledged until a restart"
 
     package var issues: [Issue]
-    /// For each problem of a missing leader, the nodes that could elect one if all were working.
+    /// For each issue of a missing leader, the nodes that could elect one if all were working.
     ///
-    /// None if even then too few replicas are intact.
+    /// The list is empty if even then too few replicas are intact.
     package var dependencies: [Issue: [Int32]] = [:]
     /// Risks that leave the cluster healthy.
     package var warnings: [Issue]
-    /// Damaged ranges beyond those that each node lists.
+    /// The number of damaged ranges beyond those that each node lists.
     package var unlistedDamage: Int
-    /// Of each partition that has recorded a loss, or whose topic sets `write.caching`.
+    /// The state of each partition that has recorded a loss, or whose topic sets `write.caching`.
     package var cachedWrites: [CachedWrites] = []
 
     package init(_ issues: [Issue] = [], warnings: [Issue] = [], unlistedDamage: Int = 0) {
@@ -283,7 +287,8 @@ package struct ClusterHealth: Sendable, Equatable {
 
     package var isHealthy: Bool { issues.isEmpty }
 
-    /// How a topic with one replica gets three; `nodes` are up to three that take replicas.
+    /// Advice on raising a topic from one replica to three; `nodes` are up to three that take
+    /// replicas.
     package static func replicationRemedy(topic: String, nodes: [Int32]) -> String {
         guard nodes.count >= 3 else {
             return "add nodes until three take replicas, then run `chronik cluster reassign`"
@@ -294,15 +299,15 @@ package struct ClusterHealth: Sendable, Equatable {
     }
 }
 
-/// What became of a wish to move a leadership.
+/// The result of a request to transfer a leadership.
 package enum LeadershipTransfer: Sendable, Equatable {
     case transferred
     case alreadyLeader
     case unknownPartition
-    /// The node holds no replica of the partition; these do.
+    /// The node holds no replica of the partition; `replicas` are the nodes that do.
     case notAReplica(replicas: [Int32])
     case leaderless
-    /// The node to lead is down or too far behind.
+    /// The target node is down or too far behind.
     case targetUnavailable(reason: String)
     /// Another change of the same partition is under way.
     case busy

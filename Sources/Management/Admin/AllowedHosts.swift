@@ -1,6 +1,6 @@
 import Glibc
 
-/// The values of the `Host` header that a server without a token answers to.
+/// The values of the `Host` header that a server without a token accepts.
 ///
 /// A web page can point its own name at 127.0.0.1 and then read what the browser fetches from it
 /// (DNS rebinding). Such a request carries the page's name, never an IP address or `localhost`.
@@ -18,7 +18,7 @@ package struct AllowedHosts: Sendable {
             || Self.isAddress(name) || names.contains(name) || names.contains("*")
     }
 
-    /// In lower case, without the port and the dot of the DNS root.
+    /// The host's name in lower case, without the port and the dot of the DNS root.
     private static func name(in host: String) -> String {
         var name = host[...]
         if let colon = name.lastIndex(of: ":"), name[colon...].dropFirst().allSatisfy(\.isNumber) {

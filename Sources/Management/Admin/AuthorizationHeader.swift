@@ -2,7 +2,7 @@
 struct AuthorizationHeader {
     /// In lower case.
     let scheme: String
-    /// All that follows the scheme and one space.
+    /// The bytes that follow the scheme and one space.
     let rest: [UInt8]
 
     var credentials: [UInt8] { Array(rest.drop { $0 == UInt8(ascii: " ") }) }

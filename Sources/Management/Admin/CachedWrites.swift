@@ -1,13 +1,14 @@
 import Platform
 
-/// What `write.caching` may have cost one partition.
+/// The records that one partition may have lost through `write.caching`.
 package struct CachedWrites: Sendable, Equatable {
     /// The possible losses that a partition has recorded.
     package struct Losses: Sendable, Hashable {
         package let count: Int
-        /// When the last one was recorded, in milliseconds since 1970.
+        /// When the last loss was recorded, in milliseconds since 1970.
         package let time: Int64
-        /// The offsets that the log skips for the last one; each record that it lost had one of them.
+        /// The offsets that the log skips for the last loss; they include those of all records lost
+        /// then.
         package let offsets: Range<Int64>
 
         package init(count: Int, time: Int64, offsets: Range<Int64>) {
@@ -28,7 +29,7 @@ package struct CachedWrites: Sendable, Equatable {
         case mayHaveLost(Losses)
     }
 
-    /// How long the health warns of a loss.
+    /// How long the health report warns of a loss.
     package static let warningMilliseconds: Int64 = 86_400_000
 
     package let topic: String

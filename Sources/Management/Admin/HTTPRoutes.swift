@@ -1,11 +1,11 @@
-/// What an HTTP server asks of the API that it serves; called on the server's thread.
+/// The API that an HTTP server serves; called on the server's thread.
 package protocol HTTPRoutes: Sendable {
     /// `nil` for the server's own limit.
     func maxBodyBytes(of path: String) -> Int?
 
     func respond(_ request: AdminRequest) -> AdminOutcome
 
-    /// An error of the server itself, in this API's shape.
+    /// An error of the server itself, in this API's format.
     func error(_ status: Int, _ message: String) -> AdminResponse
 }
 

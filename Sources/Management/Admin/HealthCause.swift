@@ -1,12 +1,12 @@
 import Platform
 
-/// Problems that one sentence explains, such as all partitions that miss the same node.
+/// Issues that one sentence explains, such as all partitions that miss the same node.
 struct HealthCause {
     typealias Issue = ClusterHealth.Issue
 
-    /// Of causes, and of single problems.
+    /// The limit on listed causes, and on listed single issues.
     private static let maxListed = 100
-    /// Partitions or topics that a cause names.
+    /// The limit on the partitions or topics that a cause names.
     private static let maxNamed = 10
     static let oneReplica = "one replica, so one node's failure stops or loses a partition"
     static let twoReplicas =
@@ -19,7 +19,7 @@ struct HealthCause {
     /// Never empty.
     private var issues: [Issue]
 
-    /// The worst first, and among equals internal topics last; the rest keep their order.
+    /// Sorts the worst issues first, and among equals internal topics last; the sort is stable.
     ///
     /// By convention, the names of internal topics begin with an underscore.
     static func ordered(_ issues: [Issue]) -> [Issue] {
@@ -27,7 +27,7 @@ struct HealthCause {
             .sorted { $0.1 < $1.1 }.map(\.0)
     }
 
-    /// The worst first.
+    /// Groups issues by cause, the worst first.
     static func group(_ issues: [Issue]) -> [HealthCause] {
         var causes: [HealthCause] = []
         var places: [String: Int] = [:]
@@ -43,7 +43,7 @@ struct HealthCause {
         return Array(causes.prefix(maxListed))
     }
 
-    /// The first problems, with at least one of each cause.
+    /// The first issues, with at least one of each cause.
     static func examples(of causes: [HealthCause]) -> [Issue] {
         var spare = maxListed - causes.count
         return causes.flatMap { cause in
@@ -73,7 +73,7 @@ struct HealthCause {
 }
 
 extension ClusterHealth.Issue {
-    /// Records that cannot be read come first, then what threatens records, then lost redundancy.
+    /// Unreadable records come first, then threats to records, then lost redundancy.
     fileprivate var rank: Int {
         switch self {
         case .leaderless, .awaitsReplicas: 0
@@ -118,7 +118,7 @@ extension ClusterHealth.Issue {
         }
     }
 
-    /// What it has in common with the others of its cause, and what sets it apart.
+    /// The predicate that the issue shares with the others of its cause, and its own name.
     fileprivate var member: (predicate: String, name: String)? {
         switch self {
         case .leaderless(let topic, let partition):

@@ -1,14 +1,15 @@
 import Platform
 
-/// One thing to repair, such as a node that is down, with the problems that follow from it.
+/// One thing to repair, such as a node that is down, with the issues that follow from it.
 ///
-/// A problem that several causes explain is in the group of each. Groups are formed and counted
-/// from all problems, so ACLs hide names and never a consequence.
+/// An issue that several causes explain is in the group of each. Groups are formed and counted from
+/// all issues, so ACLs hide names but never a consequence.
 struct HealthGroup {
     typealias Issue = ClusterHealth.Issue
 
     private enum Cause: Hashable {
-        /// All of them: a partition may lack its majority only because several are down.
+        /// One cause for all nodes that are down: a partition may lack its majority only because of
+        /// several.
         case nodesDown
         case diskFull(Int32)
         case logFailed(Int32)
@@ -18,16 +19,17 @@ struct HealthGroup {
         case behind(Int32)
         case objectStore
         case link(String, kind: String)
-        /// Nothing explains them; they have their kind, and their text if nodes report one.
+        /// Issues without a known cause, grouped by kind, and by text if nodes report one.
         case unexplained(kind: String, text: String?)
     }
 
-    /// Finds the causes of problems among the other problems.
+    /// Finds the causes of issues among the other issues.
     private struct Diagnosis {
         private let dependencies: [Issue: [Int32]]
         private var down: Set<Int32> = []
         private var unwritable: [Int32: Cause] = [:]
-        /// By the partition's ``ClusterHealth/Problem/leaderless(topic:partition:)``, if it were so.
+        /// The nodes with an offline replica, keyed by the partition's
+        /// ``ClusterHealth/Issue/leaderless(topic:partition:)`` even if it has a leader.
         private var offline: [Issue: [Int32]] = [:]
 
         init(_ health: ClusterHealth) {
@@ -98,9 +100,9 @@ struct HealthGroup {
         }
     }
 
-    /// Of groups, and of the consequences of each.
+    /// The limit on listed groups, and on the consequences of each.
     private static let maxListed = 100
-    /// Topics that a consequence names.
+    /// The limit on the topics that a consequence names.
     private static let maxNamed = 10
     private static let hiddenDetails =
         "you may not describe every topic or group that this may name"
@@ -109,7 +111,7 @@ struct HealthGroup {
     /// Never empty; the worst first.
     private var issues: [Issue] = []
 
-    /// The worst first, by the worst problem of each.
+    /// Groups issues, and orders the groups by the worst issue of each.
     static func group(_ issues: [Issue], in health: ClusterHealth) -> [HealthGroup] {
         let diagnosis = Diagnosis(health)
         var groups: [HealthGroup] = []
@@ -146,7 +148,7 @@ struct HealthGroup {
                 parts.append([issue])
             }
         }
-        // What a node of release 0.1.0 reports in place of the names.
+        // Drops `hasOffline`, which a node of release 0.1.0 reports in place of the names.
         if issues.contains(where: { $0.kind == "offline" }) {
             parts.removeAll { if case .hasOffline = $0[0] { true } else { false } }
         }
@@ -180,7 +182,7 @@ struct HealthGroup {
         let kind: String
         let message: String
         var remedy: String?
-        /// Whether the message says all about a problem, which is then no consequence.
+        /// Whether the message fully describes an issue, which is then not listed as a consequence.
         var covers: (Issue) -> Bool = { _ in false }
     }
 
@@ -265,7 +267,7 @@ struct HealthGroup {
         }
     }
 
-    /// Of problems that have one predicate, or one text.
+    /// One sentence for issues that share a predicate or a text.
     private static func sentence(_ issues: [Issue], visible: [Issue]) -> String {
         guard let predicate = issues[0].predicate else {
             guard let first = visible.first else { return hiddenDetails }
@@ -296,7 +298,8 @@ struct HealthGroup {
 }
 
 extension ClusterHealth.Issue {
-    /// What follows the number of such problems, and whether topics are named in place of each.
+    /// The words that follow the number of such issues, and whether topics are named in place of
+    /// each.
     fileprivate var predicate: (one: String, many: String, namesTopics: Bool)? {
         switch self {
         case .leaderless: ("partition has no leader", "partitions have no leader", true)

@@ -1,7 +1,7 @@
 import Platform
 
 extension ClusterHealth {
-    /// The number of problems per kind; the kinds of conditions are listed only while they hold.
+    /// The number of issues per kind; the kinds of conditions are listed only while they hold.
     package var counts: [(name: String, value: Int)] {
         var counts: [(name: String, value: Int)] = [
             "leaderless", "under_replicated", "node_down", "disk_full", "other", "offline",
@@ -17,7 +17,7 @@ extension ClusterHealth {
         return counts
     }
 
-    /// Counts every problem, and explains those that the caller may see.
+    /// Counts every issue, and explains those that the caller may see.
     func json(for caller: AdminCaller) -> JSONValue {
         let causes = HealthCause.group(caller.visible(issues))
         let visibleWarnings = caller.visible(warnings)

@@ -1,15 +1,15 @@
 import Synchronization
 
-/// Bounds the tokens and certificates of one address that are checked at a time.
+/// Limits how many tokens and certificates of one address are checked at a time.
 ///
-/// The checks share workers and may wait for a provider's keys. Without a bound, one address would
-/// delay the logins of all others, and take every request that may wait for the node.
+/// The checks share workers and may wait for a provider's keys. Without a limit, one address would
+/// delay the logins of all others, and fill every slot for requests that wait for the node.
 final class LoginQueue: Sendable {
     static let runningPerHost = 8
     static let limitPerHost = 96
 
     private struct Host {
-        /// Running and waiting.
+        /// The number of running and waiting checks.
         var count = 0
         var waiting: [UnsafeContinuation<Bool, Never>] = []
     }

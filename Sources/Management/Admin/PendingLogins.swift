@@ -1,10 +1,10 @@
 import Security
 import Synchronization
 
-/// Bounds the requests whose password is being checked, or whose rejection is being delayed.
+/// Limits the requests whose password is being checked, or whose rejection is being delayed.
 ///
-/// They are among the 64 requests that may wait for the node, so without a bound wrong passwords
-/// would crowd out `/readyz`. The bound per address also limits the rate of guesses.
+/// They are among the 64 requests that may wait for the node, so without a limit wrong passwords
+/// would displace `/readyz`. The limit per address also limits the rate of guesses.
 final class PendingLogins: Sendable {
     static let limit = 48
     static let limitPerHost = 16
@@ -12,7 +12,7 @@ final class PendingLogins: Sendable {
 
     private let hosts = Mutex<[String]>([])
 
-    /// Checks a password, or is busy at a limit.
+    /// Checks a password; returns `busy` at a limit.
     func check(
         _ user: [UInt8],
         _ password: [UInt8],
@@ -24,7 +24,7 @@ final class PendingLogins: Sendable {
         return await access.logIn(user: user, password: password, from: client)
     }
 
-    /// Holds back the rejection of a token like that of a password; false at a limit.
+    /// Delays the rejection of a token like that of a password; false at a limit.
     func delayRejection(of client: ClientIdentity, with access: any AdminAccess) async -> Bool {
         guard begin(client.host) else { return false }
         defer { end(client.host) }

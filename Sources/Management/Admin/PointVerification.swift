@@ -1,6 +1,6 @@
 import Platform
 
-/// What one request has checked of a recovery point.
+/// The part of a recovery point that one request has verified.
 package struct VerificationStep: Sendable, Equatable {
     package struct Records: Sendable, Equatable {
         package let topic: String
@@ -33,7 +33,7 @@ package struct VerificationStep: Sendable, Equatable {
         }
     }
 
-    /// `nil` if its root, metadata or parts cannot be read.
+    /// `nil` if the point's root, metadata or parts cannot be read.
     package var point: RecoveryPointSummary?
     package var objects = 0
     package var byteCount = 0

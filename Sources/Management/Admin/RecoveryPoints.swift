@@ -3,10 +3,10 @@ import Platform
 /// A recovery point in the object store.
 package struct RecoveryPointSummary: Sendable, Equatable {
     package var id: String
-    /// When its cut began, in milliseconds since 1970.
+    /// When the point's cut began, in milliseconds since 1970.
     package var time: Int64
     package var topics: Int
-    /// Topics whose records it has.
+    /// The number of topics whose records the point contains.
     package var tieredTopics: Int
     package var byteCount: Int
     /// The topics that are not among the `tieredTopics`.
@@ -20,7 +20,8 @@ package struct RecoveryPointSummary: Sendable, Equatable {
         self.byteCount = byteCount
     }
 
-    /// It names the omitted topics that the caller may describe, if there are any.
+    /// The JSON form, which names the omitted topics that the caller may describe, if there are
+    /// any.
     func json(for caller: AdminCaller?) -> JSONValue {
         var members: [(name: String, value: JSONValue)] = [
             ("id", .string(id)), ("time_ms", .integer(time)), ("topics", .integer(topics)),
@@ -61,7 +62,7 @@ package enum RecoveryPointListing: Sendable, Equatable {
         do { return .json(try json(for: caller)) } catch { return error.response }
     }
 
-    /// Without the names of topics.
+    /// The JSON form, without the names of topics.
     package func json() throws(ConsoleError) -> JSONValue { try json(for: nil) }
 
     private func json(for caller: AdminCaller?) throws(ConsoleError) -> JSONValue {

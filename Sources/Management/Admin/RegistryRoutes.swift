@@ -4,7 +4,8 @@ import Synchronization
 
 /// The schema registry of a running node.
 package protocol RegistryBackend: Sendable {
-    /// Authorizes and audits the request; a client that `holdsToken` may only read, but everything.
+    /// Authorizes and audits the request; a client that `holdsToken` may read everything but change
+    /// nothing.
     func respond(
         to request: AdminRequest,
         from client: ClientIdentity,
@@ -15,13 +16,13 @@ package protocol RegistryBackend: Sendable {
 /// The schema registry's port: keeps web pages out, logs the client in, and passes its request on.
 package final class RegistryRoutes: HTTPRoutes {
     package static let contentType = "application/vnd.schemaregistry.v1+json"
-    /// In lower case, which the name of no Kafka listener is.
+    /// The listener name is in lower case, so it differs from that of every Kafka listener.
     private static let listener = "schema-registry"
 
     private typealias Node = (backend: any RegistryBackend, access: any AdminAccess)
 
     private let authentication: AdminAuthentication
-    /// Also with a token: that one is set must not shut out clients that a listener admits.
+    /// Independent of the token: setting one must not lock out clients that a listener admits.
     private let admitsAnonymous: Bool
     private let applications: any ApplicationLogins
     private let hosts: AllowedHosts
@@ -35,7 +36,7 @@ package final class RegistryRoutes: HTTPRoutes {
         applications: any ApplicationLogins,
         hosts: AllowedHosts
     ) {
-        // Where nobody logs in, sending the token must not take rights away.
+        // On a node without logins, sending the token must not reduce a client's rights.
         authentication = AdminAuthentication(token: users == .none ? nil : token, users: users)
         admitsAnonymous = users != .required
         self.applications = applications
@@ -48,7 +49,7 @@ package final class RegistryRoutes: HTTPRoutes {
 
     package func withdraw() { published.withLock { $0 = nil } }
 
-    /// A schema of the largest size, with its quotes escaped.
+    /// Fits a schema of the largest size, with its quotes escaped.
     package func maxBodyBytes(of path: String) -> Int? { 2 << 20 }
 
     package static func response(_ status: Int, json: String) -> AdminResponse {
@@ -61,7 +62,7 @@ package final class RegistryRoutes: HTTPRoutes {
     }
 
     package func respond(_ request: AdminRequest) -> AdminOutcome {
-        // A browser sends stored passwords along, whichever site asks.
+        // A browser sends stored passwords along, whichever site makes the request.
         guard request.origin == nil, request.fetchSite ?? "none" == "none" else {
             return .now(error(403, "requests of web pages are refused"))
         }
@@ -100,7 +101,8 @@ package final class RegistryRoutes: HTTPRoutes {
         ClientIdentity(principal: principal, host: request.clientHost, listener: listener)
     }
 
-    /// The header decides, as SASL does on a listener; a certificate names the client only without one.
+    /// The Authorization header decides, as SASL does on a listener; a certificate counts only
+    /// without it.
     private func logIn(_ request: AdminRequest, with access: any AdminAccess) async -> Login {
         let client = Self.client(.anonymous, of: request)
         let (mechanism, result): (String, ApplicationLogin)
@@ -146,7 +148,7 @@ package final class RegistryRoutes: HTTPRoutes {
 
     private var busy: AdminResponse { error(503, PendingLogins.tooManyFailures) }
 
-    /// The same for missing and for wrong credentials.
+    /// The 401 response, which is the same for missing and for wrong credentials.
     private var challenge: AdminResponse {
         var ways = ["a user's name and password (HTTP Basic)"]
         if applications.takesTokens {

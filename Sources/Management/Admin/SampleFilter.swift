@@ -1,10 +1,10 @@
-/// Takes samples out of Prometheus' text by the topic or the group that their labels name.
+/// Removes samples from Prometheus text by the topic or the group that their labels name.
 enum SampleFilter {
     enum Label { case topic, group }
 
     private typealias Bytes = UnsafeBufferPointer<UInt8>
 
-    /// `isVisible` is asked once per run of samples with the same value.
+    /// `isVisible` is called once per run of samples with the same value.
     static func filter(_ text: String, isVisible: (Label, String) -> Bool) -> String {
         var text = text
         return text.withUTF8 { bytes in
@@ -29,7 +29,7 @@ enum SampleFilter {
         }
     }
 
-    /// Goes through the labels in order, since a group's id may itself read like labels.
+    /// Parses the labels in order, since a group's id may itself look like labels.
     private static func allLabels(in line: Bytes, satisfy test: (Label, Bytes) -> Bool) -> Bool {
         guard line.first != UInt8(ascii: "#"), var start = line.firstIndex(of: UInt8(ascii: "{"))
         else { return true }

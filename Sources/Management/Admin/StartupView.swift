@@ -1,5 +1,6 @@
 /// A node that is starting, as `/readyz` shows it.
 package protocol StartupView: Sendable {
-    /// What the node waits for, as a sentence for anybody: the route needs no credentials.
+    /// What the node waits for, as a sentence that anybody may read: the route needs no
+    /// credentials.
     var waitsFor: String { get }
 }

@@ -1,6 +1,6 @@
 import Platform
 
-/// How a partition without a majority could go on.
+/// How a partition without a majority could continue.
 package struct SurvivorPlan: Sendable, Equatable {
     package enum Verdict: String, Sendable {
         /// The survivor has every committed record.
@@ -19,7 +19,7 @@ package struct SurvivorPlan: Sendable, Equatable {
     package var survivor: Int32?
     /// The survivor's high watermark.
     package var endOffset: Int64?
-    /// What may be lost, or what is in the way.
+    /// What may be lost, or what prevents the election.
     package var message = ""
 
     package init(topic: String, partition: Int32, replicas: [Int32]) {

@@ -11,7 +11,7 @@ package enum UndoRoute: String, CaseIterable, Sendable {
 
     var adminPath: String { "/admin/" + rawValue }
 
-    /// Of the query, or of the body of a POST.
+    /// The names allowed in the query, or in the body of a POST.
     var parameterNames: [String] {
         let change = ["topic", "group", "act", "dry_run", "plan_id"]
         return switch self {
@@ -22,9 +22,9 @@ package enum UndoRoute: String, CaseIterable, Sendable {
     }
 }
 
-/// What the routes of undo ask of a node; it is called on an event loop.
+/// The node behind the routes of undo; it is called on an event loop.
 ///
-/// It checks the ACLs of topics and groups, and audits.
+/// It checks the ACLs of topics and groups, and writes the audit log.
 package protocol UndoBackend: Sendable {
     func respond(
         to route: UndoRoute,

@@ -9,7 +9,7 @@ package struct AdminListenError: Error, CustomStringConvertible {
     package var description: String { "\(address): \(reason)" }
 }
 
-/// A socket that listens, on its way to the daemon that will own it.
+/// A listening socket that is handed to the HTTP daemon, which then owns it.
 struct AdminListener {
     let descriptor: Int32
     /// Where it listens, with the port the system chose if 0 was asked for.

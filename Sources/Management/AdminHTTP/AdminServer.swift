@@ -7,21 +7,21 @@ import Synchronization
 
 /// Serves ``HTTPRoutes`` over HTTP, on a thread of its own.
 ///
-/// Requests that ask the node suspend their connection, run as a task on an event loop and resume
-/// it with the answer; responses are written out on the server's thread, so that no loop waits for
-/// a slow reader or a long text.
+/// A request that asks the node suspends its connection, runs as a task on an event loop and
+/// resumes the connection with the result. Responses are rendered and written on the server's
+/// thread, so that no loop waits for a slow reader or a long text.
 package final class AdminServer: Sendable {
     package struct Limits: Sendable {
-        /// Connections that wait for their client.
+        /// The limit on connections that wait for their client.
         package var connections = 64
-        /// Requests that wait for the node, if not as many again.
+        /// The limit on requests that wait for the node; by default equal to `connections`.
         package var waitingRequests: Int?
-        /// Memory of a connection, and so the longest request head.
+        /// The memory per connection, which also limits the request head.
         package var connectionBytes = 16 << 10
         package var bodyBytes = 4 << 10
         /// Time without a byte after which a connection is closed.
         package var idleSeconds = 10
-        /// Time after which a request the node has not answered is a 503.
+        /// The time after which a request that still waits for the node gets a 503.
         package var deadlineNanoseconds = Int64.seconds(5)
         /// The same for a request that waits for the object store.
         package var storeDeadlineNanoseconds = RecoveryPointOutcome.timeout + .seconds(5)
@@ -51,7 +51,7 @@ package final class AdminServer: Sendable {
     private let drain: UploadDrain
     private let state = Mutex(State())
     private let connections: Mutex<OpenConnections>
-    /// By the daemon's descriptor; an entry is replaced before that number is used again.
+    /// Keyed by the daemon's descriptor; an entry is replaced before that number is used again.
     private let relays = Mutex<[Int32: RelayedConnection]>([:])
 
     private init(
@@ -74,8 +74,8 @@ package final class AdminServer: Sendable {
         storeDeadlines = Deadlines(limits.storeDeadlineNanoseconds, on: worker, clock: loop.clock)
     }
 
-    /// Listens on `address` and serves; tasks that ask the node run on `loop`, and `platform` gives
-    /// the thread that watches the time.
+    /// Listens on `address` and serves; tasks that ask the node run on `loop`, and `platform`
+    /// provides the thread for deadlines.
     package static func start(
         _ routes: any HTTPRoutes,
         on address: SocketAddress,
@@ -87,9 +87,9 @@ package final class AdminServer: Sendable {
         return try start(routes, listener.address, listener.descriptor, loop, platform, limits)
     }
 
-    /// The same over TLS, which runs on `tlsLoop`.
+    /// Listens and serves over TLS, which runs on `tlsLoop`.
     ///
-    /// With a loop that does nothing else, a stuck node cannot keep `/livez` from being answered.
+    /// If that loop does nothing else, `/livez` responds even while the node is stuck.
     package static func start(
         _ routes: any HTTPRoutes,
         on address: SocketAddress,
@@ -136,12 +136,13 @@ package final class AdminServer: Sendable {
     ) throws(AdminListenError) -> AdminServer {
         let worker = platform.makeWorker(name: "admin-deadlines")
         let server = AdminServer(address, routes, loop, limits, worker)
-        // Released by ``stop()``; a server that is not stopped lives as long as the process.
+        // Released by ``stop()``; a server that is not stopped stays until the process ends.
         let context = Unmanaged.passRetained(server)
         guard
             let daemon = chronik_mhd_start(
                 listener ?? -1,
-                // Beyond what is let stay open, so that the daemon never stops accepting.
+                // Higher than the limits on open connections, so that the daemon never stops
+                // accepting.
                 UInt32(limits.connections + (limits.waitingRequests ?? limits.connections) + 16),
                 limits.connectionBytes,
                 UInt32(limits.idleSeconds),
@@ -159,8 +160,8 @@ package final class AdminServer: Sendable {
         return server
     }
 
-    /// Ends the thread and closes every connection, those of requests that wait too; blocks until
-    /// that is done.
+    /// Ends the thread and closes every connection, including those of waiting requests; blocks
+    /// until done.
     package func stop() {
         let (daemon, waiting) = state.withLock { state in
             state.isStopping = true
@@ -255,13 +256,13 @@ package final class AdminServer: Sendable {
             server.relays.withLock { $0[descriptor] = nil }
             return
         }
-        // The daemon owns the descriptors: it sees the end of these and closes them.
+        // The daemon owns the descriptors: it notices their shutdown and closes them.
         for evicted in server.connections.withLock({ $0.accept(descriptor) }) {
             shutdown(evicted, Int32(SHUT_RDWR))
         }
     }
 
-    /// Looks at the head; the answer waits for the end of the body.
+    /// Checks the request head; the response waits for the end of the body.
     private func begin(_ connection: OpaquePointer, limit: Int) -> MHD_Result {
         guard let text = Self.header("Content-Length", of: connection) else { return .YES }
         guard let length = Int(text), length <= limit else {
@@ -344,9 +345,10 @@ package final class AdminServer: Sendable {
         send(routes.error(413, "a body may have at most \(limit) bytes"), connection)
     }
 
-    /// Names compression as the cause where a route could not read the body.
+    /// Sends a response, which names compression as the cause if a route could not read the body.
     ///
-    /// The header alone refuses nothing: some clients give the character set there.
+    /// `Content-Encoding` alone causes no refusal, because some clients put the character set
+    /// there.
     private func send(
         _ response: AdminResponse,
         to exchange: Exchange,

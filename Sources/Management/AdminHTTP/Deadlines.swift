@@ -2,10 +2,10 @@ import Admin
 import Platform
 import Synchronization
 
-/// Gives every request that waits its time, and no more.
+/// Enforces the deadline of every request that waits.
 ///
-/// On a thread of its own: an event loop that is stuck is what a deadline is for. All have the same
-/// time, so the oldest is always the next.
+/// It runs on a thread of its own, because a deadline must fire even if an event loop is stuck. All
+/// requests have the same timeout, so the oldest always expires next.
 final class Deadlines: Sendable {
     private struct State {
         var queue: [(moment: Int64, exchange: Exchange)] = []

@@ -7,9 +7,9 @@ import Synchronization
 ///
 /// | state | means | next |
 /// |---|---|---|
-/// | reading | the body is collected | answered, waiting |
-/// | waiting | the connection is suspended, a task asks the node | answered, once: by the task, the deadline or the stop |
-/// | answered | the response is, or can be, written | – |
+/// | reading | the body is collected | responded, waiting |
+/// | waiting | the connection is suspended, a task asks the node | responded, once: by the task, the deadline or the stop |
+/// | responded | the response is, or can be, written | – |
 final class Exchange: Sendable {
     private enum State {
         case reading
@@ -20,14 +20,14 @@ final class Exchange: Sendable {
     private let state = Mutex(State.reading)
     let body = Mutex(RequestBody())
 
-    /// The connection will be resumed once there is an answer.
+    /// Records the connection to resume once there is a response.
     func wait(_ connection: MHDConnection) {
         state.withLock { state in
             if case .reading = state { state = .waiting(connection) }
         }
     }
 
-    /// The first answer counts; later ones are dropped.
+    /// Sets the response; the first call counts, and later ones are ignored.
     ///
     /// The connection is resumed under the lock: after ``settle(_:)`` returned on one thread no
     /// other touches it, so the daemon may be stopped.
@@ -39,7 +39,7 @@ final class Exchange: Sendable {
         }
     }
 
-    /// Writes the answer out, if there is one.
+    /// Renders the response, if there is one.
     var response: AdminResponse? {
         let render = state.withLock { state in
             if case .responded(let render) = state { return Optional(render) }
@@ -49,8 +49,9 @@ final class Exchange: Sendable {
     }
 }
 
-/// A connection of the daemon's; lives until its request is completed.
+/// A connection of the daemon, valid until its request is completed.
 struct MHDConnection: @unchecked Sendable {
-    // Unchecked: the daemon's thread owns it; others only resume it, which is allowed from any.
+    // Unchecked: the daemon's thread owns it; others only resume it, which is allowed from any
+    // thread.
     let pointer: OpaquePointer
 }

@@ -1,18 +1,20 @@
-/// The server's connections, and which of them to close so that a new one always gets in.
+/// Tracks the server's connections, and picks those to evict so that a new one is always accepted.
 ///
-/// A connection that waits for its client is closed when the limit is passed, the one whose last
-/// request is oldest first. Bytes that complete no request do not count, so trickling them does not
-/// help. One that waits for the node is never closed; those have a limit and a deadline of their own.
+/// Above the limit, connections that wait for their client are closed, starting with the one whose
+/// last request is oldest. Bytes that complete no request do not count, so trickling them does not
+/// help. A connection that waits for the node is never closed; those have a limit and a deadline of
+/// their own.
 struct OpenConnections {
     private enum Waiting: Equatable {
-        /// `since` is the value of `events` when it was accepted or last answered.
+        /// `since` is the value of `events` when the connection was accepted or got its last
+        /// response.
         case forClient(since: Int)
         case forNode
     }
 
     private let limit: Int
     private let waitingRequests: Int
-    /// By descriptor; without those that are being closed.
+    /// Keyed by descriptor; without the connections that are being closed.
     private var connections: [Int32: Waiting] = [:]
     private var events = 0
 
@@ -20,7 +22,7 @@ struct OpenConnections {
         (self.limit, self.waitingRequests) = (limit, waitingRequests ?? limit)
     }
 
-    /// Returns the connections to close in its favour.
+    /// Adds a connection, and returns the connections to evict for it.
     mutating func accept(_ descriptor: Int32) -> [Int32] {
         events += 1
         connections[descriptor] = .forClient(since: events)
@@ -33,7 +35,7 @@ struct OpenConnections {
         return evicted.map(\.descriptor)
     }
 
-    /// False when too many wait for the node already.
+    /// False if too many connections already wait for the node.
     mutating func waitForNode(_ descriptor: Int32) -> Bool {
         guard connections[descriptor] != nil,
             connections.values.count(where: { $0 == .forNode }) < waitingRequests

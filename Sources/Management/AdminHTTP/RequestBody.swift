@@ -2,7 +2,7 @@
 struct RequestBody {
     /// `nil` once it has exceeded its limit.
     private(set) var bytes: [UInt8]? = []
-    /// With the bytes that were discarded.
+    /// Includes the bytes that were discarded.
     private var count = 0
     private var permit: UploadDrain.Permit?
 

@@ -7,19 +7,20 @@ import Synchronization
 final class RelayedConnection: Sendable {
     /// Set before the first byte of a request is relayed.
     let chain = Mutex<(any PresentedChain)?>(nil)
-    /// Reads on after the server has responded and ended its side; the connection ends with it.
+    /// The task that keeps reading after the server has responded and ended its side; the
+    /// connection ends with it.
     let drain = Mutex<Task<Void, Never>?>(nil)
 }
 
 /// Terminates the TLS of one connection, and relays its plaintext to and from the HTTP server.
 ///
-/// The HTTP server has the other end of `inner` from before the handshake, so its limit on
-/// connections and its idle timeout also cover clients that never finish one.
+/// The HTTP server holds the other end of `inner` from before the handshake, so its limit on
+/// connections and its idle timeout also cover clients that never finish a handshake.
 final class TLSRelay: @unchecked Sendable {
     // Unchecked: confined to `loop`.
     private static let blockBytes = 16 << 10
 
-    /// The client's socket: as it was accepted, and after the handshake the one over TLS.
+    /// The client's socket: the accepted one, and after the handshake the one over TLS.
     private var outer: Socket
     private let inner: Socket
     private let shared: RelayedConnection
@@ -42,7 +43,8 @@ final class TLSRelay: @unchecked Sendable {
 
     /// Returns once the connection has ended, with both sockets closed.
     func run(_ tls: any TLSAcceptor) async throws(TLSRefusal) {
-        // The server sends nothing unasked: during the handshake this only notices that it closes.
+        // The server sends nothing unasked, so during the handshake this task only notices if it
+        // closes.
         let responses = Task.immediate(executorPreference: loop) {
             await self.relayResponses()
             await self.shared.drain.withLock { $0 }?.value

@@ -8,7 +8,7 @@ import Synchronization
 /// The daemon closes the connection after the 413. Most clients read only once they have sent
 /// everything, and would get a broken pipe instead.
 final class UploadDrain: Sendable {
-    /// One of the connections that may be drained, for as long as this object lives.
+    /// A slot for one connection to be drained, held until this object is deallocated.
     final class Permit: Sendable {
         private let drain: UploadDrain
         private let deadline: Int64
@@ -41,16 +41,17 @@ final class UploadDrain: Sendable {
         return nil
     }
 
-    /// Keeps the connection open, by a copy of `descriptor`, until its client closes or a limit.
+    /// Keeps the connection open, by a copy of `descriptor`, until its client closes or a limit is
+    /// reached.
     ///
-    /// `nil` if the connection is not drained.
+    /// Returns `nil` if the connection is not drained.
     func begin(_ descriptor: Int32) -> Task<Void, Never>? {
         var permit = admit()
         let copy = permit == nil ? -1 : fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0 else { return nil }
         return Task(executorPreference: loop) { [self] in
             await drain(copy)
-            // Here, since the task may be kept for longer than it runs.
+            // Released explicitly, since the task may be retained for longer than it runs.
             permit = nil
         }
     }
@@ -65,7 +66,7 @@ final class UploadDrain: Sendable {
         var rest = Self.maxBytes
         while rest > 0, let count = try? await socket.read(into: buffer), count > 0 {
             rest -= count
-            // The loop also serves Kafka clients.
+            // Yields, because the loop also serves Kafka clients.
             await loop.sleep(nanoseconds: 0)
         }
         withExtendedLifetime(block) {}

@@ -11,22 +11,22 @@ import WriteAheadLog
 
 /// Verifies every file in the data directory of a stopped node; blocks, and changes nothing.
 ///
-/// It holds the directory's lock for as long as it lives.
+/// It holds the directory's lock until it is deallocated.
 package final class DirectoryInspection {
-    /// What the node's configuration says; it counts where the directory no longer does.
+    /// Values from the node's configuration, used where the directory has lost them.
     package struct Defaults: Sendable {
         package var nodeID: Int32 = 1
         package var offsetsPartitions: Int32 = 1
         package var transactionPartitions: Int32 = 1
         package var hasPeers = false
-        /// For ids that have to be drawn anew.
+        /// Generates the ids that must be replaced.
         package var generator = SeededGenerator(seed: 0)
 
         package init() {}
     }
 
     package private(set) var findings: [Finding] = []
-    /// Whether other nodes share its Raft groups, or may.
+    /// Whether other nodes share, or may share, the node's Raft groups.
     package private(set) var isClusterMember = false
 
     let path: String
@@ -35,7 +35,7 @@ package final class DirectoryInspection {
     private(set) var properties: DirectoryProperties?
     let wal: WALContents
     private(set) var metadata: MetadataContents
-    /// The metadata's own first, then by topic and number.
+    /// The metadata partition first, then the others by topic and number.
     private(set) var partitions: [PartitionInspection] = []
     private(set) var defaults: Defaults
     private let lock: AnyObject?
@@ -50,8 +50,8 @@ package final class DirectoryInspection {
 
     var propertiesPath: String { path + "/" + DirectoryLayout.propertiesName }
 
-    /// - Throws: If a node uses the directory, it is none, a later version wrote it, or for an I/O
-    ///   error that is no damage.
+    /// - Throws: If a node uses the directory, it is no data directory or a later version wrote it,
+    ///   or for an I/O error that is not damage.
     package convenience init(
         _ path: String,
         files: FileSystem,
@@ -89,7 +89,8 @@ package final class DirectoryInspection {
         findings += try otherFindings()
     }
 
-    /// A directory without the lock file was never used, and is not given one unless `creating`.
+    /// Locks the directory; one without a lock file was never used, and gets one only with
+    /// `creating`.
     static func lock(
         _ path: String,
         _ files: FileSystem,
@@ -114,7 +115,7 @@ package final class DirectoryInspection {
         }
     }
 
-    // MARK: Whose it is
+    // MARK: Identity
 
     private static func readProperties(
         _ path: String,
@@ -157,12 +158,12 @@ package final class DirectoryInspection {
         if defaults.hasPeers || brokers.count > 1 { return true }
         if wal.groups.values.contains(where: { $0.members.count > 1 }) { return true }
         if wal.groups[DirectoryLayout.metadataGroup]?.members.count == 1 { return false }
-        // A standalone node has no Raft address, and draws its cluster id.
+        // A standalone node has no Raft address, and a random cluster id.
         if let broker = brokers.first { return broker.registration.raft.port != 0 }
         return properties.map { KafkaUUID($0.clusterID) == nil } ?? false
     }
 
-    /// Whether the file can be read, and agrees with the node's registration.
+    /// Whether the properties file can be read, and agrees with the node's registration.
     var hasIntactProperties: Bool { propertiesFindings.isEmpty }
 
     private var propertiesFindings: [Finding] {
@@ -239,7 +240,7 @@ package final class DirectoryInspection {
 
     // MARK: All other files
 
-    /// What is in a directory, except what the file system and the quarantine keep there.
+    /// The entries of a directory, except those of the file system and the quarantine.
     func names(in directory: String) throws(FileError) -> [String] {
         guard files.exists(directory) else { return [] }
         return try files.list(directory).filter {

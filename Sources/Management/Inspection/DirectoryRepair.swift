@@ -9,7 +9,7 @@ import WriteAheadLog
 
 /// Salvages what is readable in the data directory of a stopped standalone node; blocks.
 ///
-/// It holds the directory's lock for as long as it lives. Only ``apply(now:)`` changes files.
+/// It holds the directory's lock until it is deallocated. Only ``apply(now:)`` changes files.
 package final class DirectoryRepair {
     package enum Proposal {
         case nothingToRepair
@@ -24,7 +24,7 @@ package final class DirectoryRepair {
     private static let skippedEpochs: UInt64 = 1_000
 
     package let proposal: Proposal
-    /// `nil` for an interrupted repair, whose files do not fit together yet.
+    /// `nil` for an interrupted repair, whose files are not consistent yet.
     package let inspection: DirectoryInspection?
     private let journal: RepairJournal?
     private let path: String
@@ -66,7 +66,8 @@ package final class DirectoryRepair {
         }
     }
 
-    /// Writes all new files beside their places; returns the files that go without a successor.
+    /// Stages all new files beside their targets; returns the files to remove without a
+    /// replacement.
     private func stage(
         _ plan: RepairPlan,
         _ inspection: DirectoryInspection,
@@ -138,7 +139,7 @@ package final class DirectoryRepair {
             path: inspection.propertiesPath,
             clusterID: old?.clusterID ?? "\(KafkaUUID(from: &generator))",
             nodeID: inspection.nodeID,
-            // With a new id, a cluster refuses a member that was taken for a standalone node.
+            // With a new id, a cluster refuses a member that was mistaken for a standalone node.
             directoryID: registered.flatMap { $0 == .zero ? nil : $0 }
                 ?? KafkaUUID(from: &generator),
             isRegistered: keepingWAL && inspection.wal.groups[DirectoryLayout.metadataGroup] != nil,
@@ -148,7 +149,7 @@ package final class DirectoryRepair {
 }
 
 extension PartitionInspection {
-    /// Stages the log with all that its segments and the WAL have; the caller finishes it.
+    /// Stages the log with all records of its segments and the WAL; the caller finishes it.
     func rebuild(
         from wal: WALContents,
         in staging: StagedFiles,

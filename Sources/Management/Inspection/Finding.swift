@@ -3,14 +3,14 @@ import KafkaProtocol
 /// Something that an inspection found in a data directory.
 package struct Finding: Sendable, Equatable {
     package enum Severity: String, Sendable {
-        /// A file is damaged or missing, or files do not fit together.
+        /// A file is damaged or missing, or files are inconsistent.
         case damage
-        /// Needs no repair: left by a crash, or not the node's own.
+        /// Needs no repair: it was left by a crash, or does not belong to the node.
         case note
     }
 
     package let severity: Severity
-    /// Of a file or a directory.
+    /// The path of a file or a directory.
     package let path: String
     package let partition: TopicPartition?
     package let offsets: Range<Offset>?

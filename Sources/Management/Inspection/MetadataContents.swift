@@ -8,17 +8,17 @@ import Platform
 
 /// The metadata that can be read from a node's segments and WAL.
 struct MetadataContents {
-    /// Lost records may have given out producer ids and broker epochs; never this many.
+    /// Exceeds the number of producer ids and broker epochs that lost records may have assigned.
     private static let counterMargin: Int64 = 1 << 32
-    /// A directory with a higher number is not taken for a partition.
+    /// A directory with a higher number is not treated as a partition.
     private static let maxAdoptedPartitions: Int32 = 100_000
 
     private(set) var image = MetadataImage()
     /// Whether no record is missing since the log's start or its last snapshot.
     private(set) var isComplete: Bool
-    /// Topics that gained partitions from directories, by name.
+    /// The names of the topics that gained partitions from directories.
     private(set) var adoptedTopics: [String] = []
-    /// Raft groups from this one on were added for directories, so the WAL has nothing of them.
+    /// Raft groups from this one on were added for directories, so the WAL has no records of them.
     private(set) var firstAdoptedGroup = UInt64.max
 
     init(_ partition: PartitionInspection, _ wal: WALContents) throws {
@@ -49,7 +49,8 @@ struct MetadataContents {
         }
     }
 
-    /// Names every directory that lost records may have named, so that no start removes it.
+    /// Adds every directory that lost records may have named to the metadata, so that no start
+    /// removes it.
     mutating func adopt(
         _ directories: [TopicPartition: PartitionDirectory],
         wal: WALContents,
@@ -84,7 +85,7 @@ struct MetadataContents {
             guard let stored = image.storedTopic(topicID) else { continue }
             var count = (found.map(\.index).max() ?? 0) + 1
             let (name, known) = (stored.name, Int32(stored.partitions.count))
-            // The count decides which partition has a group or a transactional id.
+            // The partition count determines which partition holds a group or a transactional id.
             if let topic = InternalTopic(rawValue: name), known == 0 {
                 count = max(count, coordinatorPartitions[topic] ?? 0)
             }
@@ -104,7 +105,7 @@ struct MetadataContents {
         String(directory.prefix { $0 != "~" })
     }
 
-    /// Returns the topic's id; a directory with another id is that of a later topic.
+    /// Returns the topic's id; a directory with another id belongs to a later topic.
     private mutating func addTopicIfLost(
         in directory: String,
         ids: [KafkaUUID],
@@ -119,16 +120,17 @@ struct MetadataContents {
         let id = new ?? KafkaUUID(from: &generator)
         if let known { image.replay(.removeTopic(id: known)) }
         var name = Self.firstName(of: directory)
-        // Either of two topics of a name may be the deleted one, so both stay.
+        // Either of two topics with the same name may be the deleted one, so both are kept.
         if image.topic(name) != nil { name = "\(name.prefix(200))-\(id)" }
-        // Only a cluster at that level has made such directories.
+        // Only a cluster at feature level 4 creates directories that differ from the topic's name.
         if name != directory { image.replay(.featureLevel(.level4)) }
         image.replay(
             name == directory
                 ? .topic(id: id, name: name)
                 : .undo(.topic(id: id, name: name, directory: directory))
         )
-        // Its own limits are lost, and the defaults could delete what was meant to stay.
+        // The topic's own retention is lost, and the defaults could delete records that were meant
+        // to stay.
         for key in ["retention.bytes", "retention.ms"] {
             image.replay(.topicConfig(topicID: id, key: key, value: "-1"))
         }
@@ -137,7 +139,7 @@ struct MetadataContents {
 }
 
 extension MetadataImage {
-    /// A batch that stands for the whole log before it.
+    /// A snapshot batch that replaces the whole log before it.
     func snapshotBatch(at offset: Offset, epoch: LeaderEpoch, now: Int64) -> RecordBatch {
         let position = MetadataSnapshot.Position(
             index: UInt64(offset.rawValue),

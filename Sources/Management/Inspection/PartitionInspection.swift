@@ -3,18 +3,18 @@ import KafkaProtocol
 import LogStorage
 import Platform
 
-/// One partition: its directory, and how its records in the WAL continue that.
+/// Inspects one partition: its directory, and how its records in the WAL continue the directory.
 struct PartitionInspection {
-    /// What `partition.metadata` says.
+    /// The state of `partition.metadata`.
     enum Identity {
-        /// It names the topic, or there is no log yet.
+        /// The file names the topic, or there is no log yet.
         case intact
         case damaged
-        /// It names another topic of the same name, so the files are not this partition's.
+        /// The file names another topic of the same name, so the files are not this partition's.
         case foreign
     }
 
-    /// The name of its directory; the topic may have another by now.
+    /// The name of the partition's directory; the topic may have been renamed since.
     let id: TopicPartition
     let topicID: KafkaUUID
     let identity: Identity
@@ -56,7 +56,8 @@ struct PartitionInspection {
         }
         var found = try inspect(PartitionSurvey(ignoringFilesOf: directory))
         if identity != .foreign, !found.lostReferences.isEmpty {
-            // Or the checkpoint is lost, and a rewrite has moved the referenced batches since.
+            // Alternatively the checkpoint is lost, and a rewrite has moved the referenced batches
+            // since.
             let derived = try inspect(Self.survey(directory, before: log))
             if found.lostReferences.contains(where: { derived.holds($0.offsets) }) {
                 found = derived
@@ -92,7 +93,8 @@ struct PartitionInspection {
             && !lost.contains { $0.overlaps(offsets) }
     }
 
-    /// An older copy of the checkpoint would hide records that the segments have.
+    /// Surveys the directory, and distrusts a stale checkpoint that would hide records in the
+    /// segments.
     private static func survey(
         _ directory: PartitionDirectory,
         before log: GroupLog?
@@ -230,10 +232,10 @@ struct PartitionInspection {
         try entry.location?.read(in: survey.home, epoch: entry.leaderEpoch) ?? wal.batch(of: entry)
     }
 
-    /// Whether a repair writes the segment again.
+    /// Whether a repair rewrites the segment.
     ///
-    /// Bytes beyond the checkpoint go too. The repair begins a new file at their offsets, and without
-    /// a checkpoint they would hide it.
+    /// Bytes beyond the checkpoint are removed too. The repair begins a new file at their offsets,
+    /// and without a checkpoint they would hide that file.
     func needsRewrite(_ state: PartitionSurvey.SegmentState) -> Bool {
         !state.damage.isEmpty || state.hasBytesBeyondCheckpoint
     }

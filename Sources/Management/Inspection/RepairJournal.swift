@@ -3,9 +3,9 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// The file changes of a repair, which happen all or not at all.
+/// The file changes of a repair, which are applied atomically.
 ///
-/// New files are first written beside their places, and the originals are linked into the
+/// New files are first written beside their targets, and the originals are linked into the
 /// quarantine. Writing the journal commits the repair: no node starts while it exists, and carrying
 /// it out again after a crash is harmless.
 struct RepairJournal {
@@ -45,7 +45,8 @@ struct RepairJournal {
         return journal
     }
 
-    /// Stages new files by `stage`, which returns those that go without a successor, and commits.
+    /// Stages new files by `stage`, which returns the files to remove without a replacement, and
+    /// commits.
     ///
     /// - Returns: The quarantine entries with the original files.
     static func apply(
@@ -88,7 +89,7 @@ struct RepairJournal {
         } catch {
             guard case .other = error.reason else { throw error }
         }
-        // `topics` and `wal` may be volumes of their own, and an entry is on one volume.
+        // `topics` and `wal` may be separate volumes, and a quarantine entry is on one volume.
         let volumes = Dictionary(grouping: paths) {
             String($0.dropFirst(path.count + 1).prefix { $0 != "/" })
         }

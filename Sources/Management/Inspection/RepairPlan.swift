@@ -5,11 +5,11 @@ import NodeCore
 
 /// What a repair of a standalone node would change, and what it cannot bring back.
 ///
-/// A partition that is repaired takes its entries from the WAL into its segments, so that its new
-/// checkpoint fits the WAL's end. If the WAL or the metadata lost records, every partition does,
-/// and the node starts with an empty WAL.
+/// A repaired partition moves its entries from the WAL into its segments, so that its new
+/// checkpoint matches the WAL's end. If the WAL or the metadata lost records, every partition does
+/// so, and the node starts with an empty WAL.
 package struct RepairPlan {
-    /// Offsets that are left out after an unknown end, so that none is given out twice.
+    /// The number of offsets skipped after an unknown end, so that none is assigned twice.
     package static let skippedOffsets: Int64 = 1_000_000_000
 
     package private(set) var steps: [String] = []
@@ -112,7 +112,8 @@ package struct RepairPlan {
         }
     }
 
-    /// Whether the topic was tiered is not known here: a node's setting may be its default.
+    /// Warns conditionally, because a topic may be tiered by a node's default, which is unknown
+    /// here.
     private mutating func addRemoteWarning(_ partition: PartitionInspection) {
         let (id, survey) = (partition.id, partition.survey)
         guard InternalTopic(rawValue: id.topic) == nil else { return }

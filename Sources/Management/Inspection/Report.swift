@@ -31,7 +31,7 @@ package struct Report {
         """
 
     package private(set) var status = Status.failed
-    /// The last line: what follows from the rest.
+    /// The last line of the report.
     package private(set) var conclusion = ""
     private let path: String
     private var inspection: DirectoryInspection?
@@ -197,7 +197,7 @@ package struct Report {
         }
     }
 
-    /// What is unknown or does not apply is `null`.
+    /// A value that is unknown or does not apply is `null`.
     private static func members(
         _ id: TopicPartition?,
         _ first: Offset?,

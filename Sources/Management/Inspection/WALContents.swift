@@ -49,7 +49,8 @@ struct GroupLog {
     private(set) var members: [ReplicaID] = []
     /// Whether an earlier start went on without entries that it may have acknowledged.
     private(set) var abstains = false
-    /// Whether it stopped uncleanly while it acknowledged entries from memory, and has not caught up.
+    /// Whether the replica stopped uncleanly while it acknowledged entries from memory, and has not
+    /// caught up.
     private(set) var mayLackCachedEntries = false
     /// How many damaged places precede the group's last record.
     fileprivate var damageBefore = 0
@@ -64,7 +65,7 @@ struct GroupLog {
     fileprivate mutating func take(_ entry: Entry) {
         let place = place(of: entry.index)
         if place < entries.count {
-            // Rewritten to a later file, so that its first one could be recycled.
+            // The entry was rewritten to a later file, so that its first file could be recycled.
             let known = entries[place]
             if known.index == entry.index, known.term == entry.term { return }
             if known.index > entry.index, known.term >= entry.term {
@@ -97,12 +98,12 @@ struct GroupLog {
     }
 }
 
-/// What can be read of a node's WAL.
+/// The readable contents of a node's WAL.
 final class WALContents {
     let directory: String
     private(set) var groups: [UInt64: GroupLog] = [:]
     private(set) var highestTerm: UInt64 = 0
-    /// One for each place where records are lost, in log order.
+    /// One finding for each place where records are lost, in log order.
     private var damage: [Finding] = []
     private let survey: WALSurvey
 
@@ -121,7 +122,7 @@ final class WALContents {
         )
     }
 
-    /// Whether a standalone node cannot start with it.
+    /// Whether the damage keeps a standalone node from starting.
     var isDamaged: Bool { !damage.isEmpty || !survey.damagedHeaders.isEmpty }
 
     /// Damaged files that hold no record.
@@ -143,10 +144,10 @@ final class WALContents {
     /// Whether a record of the group follows all damage, and so says where its log ends.
     func knowsEnd(of group: UInt64) -> Bool { groups[group]?.damageBefore ?? 0 == damage.count }
 
-    /// Other files prove that the newest records are lost.
+    /// Records that the newest records are lost, as other files prove.
     func loseEnd(because reason: String) { damage.append(Finding(.damage, directory, reason)) }
 
-    /// The batch of an entry that is no reference.
+    /// The batch of an entry that is not a reference.
     func batch(of entry: GroupLog.Entry) throws(FileError) -> RecordBatch {
         RecordBatch(committed: try survey.payload(at: entry.position))
     }

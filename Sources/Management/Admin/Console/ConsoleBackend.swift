@@ -1,12 +1,13 @@
 import Platform
 import Security
 
-/// What the console's routes ask of a node; the methods are called on an event loop.
+/// The node behind the console's routes; the methods are called on an event loop.
 package protocol ConsoleBackend: Sendable {
     var clusterID: String { get }
     var nodeID: Int32 { get }
 
-    /// Changes with the user's password; empty if there is no such user. Callable on any thread.
+    /// A value that changes with the user's password; empty for an unknown user. Callable on any
+    /// thread.
     func credentialFingerprint(of user: String) -> [UInt8]
     /// Callable on any thread.
     func rights(of caller: ConsoleCaller) -> ConsoleRights
@@ -17,7 +18,7 @@ package protocol ConsoleBackend: Sendable {
     ) async throws(ConsoleError) -> JSONValue
 }
 
-/// Who uses the console.
+/// A caller of the console.
 package struct ConsoleCaller: Sendable {
     package enum Kind: String, Sendable { case user, token, anonymous }
 
@@ -40,20 +41,20 @@ package struct ConsoleCaller: Sendable {
         self.admin = admin
     }
 
-    /// As `/admin/cluster/health` shows it to this caller.
+    /// The health as `/admin/cluster/health` shows it to this caller.
     package func json(of health: ClusterHealth) -> JSONValue {
         health.json(for: admin)
     }
 }
 
-/// Which pages are of use to a caller; the ACLs on single topics and groups apply besides.
+/// The pages that a caller can use; the ACLs on single topics and groups apply as well.
 package struct ConsoleRights: Sendable {
     package var describeCluster = false
     package var readRecords = false
     package var resetOffsets = false
     package var describeTransactions = false
     package var describeSecurity = false
-    /// Of the nodes, and the quotas.
+    /// Covers the configuration of the nodes, and the quotas.
     package var describeConfiguration = false
     package var describeSchemas = false
     package var createTopics = false
@@ -127,7 +128,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case undo = "undo/restore"
     case purge = "undo/purge"
 
-    /// Of a body that holds a record or a schema.
+    /// The size limit of a body that holds a record or a schema.
     package static let maxDocumentBytes = 1 << 20
 
     /// `nil` where the admin port's own limit holds.
@@ -142,7 +143,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
 
     var method: String { parameterNames.contains("dry_run") ? "POST" : "GET" }
 
-    /// Of the query, or of the body of a POST.
+    /// The names allowed in the query, or in the body of a POST.
     var parameterNames: [String] {
         let page = ["search", "skip", "limit"]
         let change = ["dry_run", "plan_id"]

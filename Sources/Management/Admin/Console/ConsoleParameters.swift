@@ -73,7 +73,8 @@ package struct ConsoleParameters: Sendable {
         }
     }
 
-    /// Objects with a `name`, and a `value` that may be null; none if the list is not given.
+    /// Reads a list of objects with a `name` and a `value` that may be null; empty if it is not
+    /// given.
     package func pairs(_ name: String) throws(ConsoleError) -> [(name: String, value: String?)] {
         try list(name, of: "objects with a name and a value", default: []) { item in
             guard item.members?.count == 2, let name = item["name"]?.stringValue else { return nil }
@@ -85,7 +86,7 @@ package struct ConsoleParameters: Sendable {
         }
     }
 
-    /// The one of `cases` that is described by the parameter's text.
+    /// The element of `cases` whose description equals the parameter's text.
     package func word<Case>(_ name: String, of cases: [Case]) throws(ConsoleError) -> Case {
         let expected = "one of " + cases.map { "\($0)" }.joined(separator: ", ")
         return try read(name, nil, expected) { value in cases.first { value.equals("\($0)") } }
@@ -111,7 +112,7 @@ package struct ConsoleParameters: Sendable {
         }
     }
 
-    /// Offsets are strings in a body too.
+    /// Accepts strings as well, because offsets are strings even in a body.
     private static func integer(_ value: JSONValue, in range: ClosedRange<Int>) -> Int? {
         let number: Int? =
             switch value {

@@ -4,7 +4,7 @@ import KafkaWire
 import Platform
 import Security
 
-/// What the console is made of, apart from the node.
+/// The console's files and settings, which do not depend on the node.
 package struct ConsoleSettings: Sendable {
     /// The page and its files, by path.
     let files: [String: AdminResponse]
@@ -28,7 +28,8 @@ package struct ConsoleSettings: Sendable {
     }
 }
 
-/// Serves `/`, `/console/…` and `/api/…`: finds out who calls, and passes the rest to the node.
+/// Serves `/`, `/console/…` and `/api/…`: identifies the caller, and passes the request to the
+/// node.
 final class ConsoleRoutes: Sendable {
     struct Node: Sendable {
         let backend: any ConsoleBackend
@@ -62,7 +63,7 @@ final class ConsoleRoutes: Sendable {
         path == "/" || path.hasPrefix("/console/") || path.hasPrefix("/api/")
     }
 
-    /// `node` is `nil` while it starts or stops.
+    /// `node` is `nil` while the node starts or stops.
     func respond(_ request: AdminRequest, _ node: Node?) -> AdminOutcome {
         do throws(ConsoleError) {
             try crossSite.checkHost(request)
@@ -175,7 +176,7 @@ final class ConsoleRoutes: Sendable {
         return (try await check(credentials, request, node), nil)
     }
 
-    /// `nil` without credentials, where some are needed.
+    /// The caller; `nil` if credentials are required but missing.
     private func check(
         _ credentials: AdminAuthentication.Credentials,
         _ request: AdminRequest,
@@ -290,13 +291,13 @@ final class ConsoleRoutes: Sendable {
         ]
     }
 
-    /// With the port, since the nodes on one host would otherwise overwrite each other's cookie.
+    /// The name includes the port, or the nodes on one host would overwrite each other's cookie.
     private static func cookieName(_ request: AdminRequest) -> String {
         let port = request.host?.split(separator: ":").dropFirst().last.flatMap { UInt16($0) }
         return "chronik_session" + (port.map { "_\($0)" } ?? "")
     }
 
-    /// `nil` deletes it.
+    /// The `Set-Cookie` value; a `value` of `nil` deletes the cookie.
     private func cookie(_ value: String?, _ request: AdminRequest) -> String {
         let seconds = value == nil ? 0 : ConsoleSessions.lifetime / .seconds(1)
         return "\(Self.cookieName(request))=\(value ?? ""); Max-Age=\(seconds); HttpOnly; "

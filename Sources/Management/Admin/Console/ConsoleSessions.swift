@@ -19,7 +19,7 @@ final class ConsoleSessions: Sendable {
         let cookie: String
         let key: String
 
-        /// What is stored, so that the time of a lookup reveals nothing of the secrets.
+        /// Only this digest is stored, so that the time of a lookup reveals nothing of the secrets.
         fileprivate var digest: [UInt8] {
             HashFunction.sha256.hash(ByteSlice("\(cookie);\(key)"))
         }
@@ -28,9 +28,9 @@ final class ConsoleSessions: Sendable {
     struct Session: Sendable {
         let kind: ConsoleCaller.Kind
         let principal: Principal
-        /// Of the user's credentials before the password was checked.
+        /// The fingerprint of the user's credentials, taken before the password was checked.
         let fingerprint: [UInt8]
-        /// By the monotonic clock.
+        /// On the monotonic clock.
         let began: Int64
         fileprivate var lastUsed: Int64
 
@@ -51,7 +51,7 @@ final class ConsoleSessions: Sendable {
 
     init(random: SecureRandom) { self.random = random }
 
-    /// At a limit, the session that was used longest ago ends.
+    /// Begins a session; at a limit, the least recently used session ends.
     func begin(_ session: Session) -> Secrets {
         let secrets = Secrets(cookie: secret(), key: secret())
         sessions.withLock { all in
@@ -67,7 +67,8 @@ final class ConsoleSessions: Sendable {
         return secrets
     }
 
-    /// `fingerprint` gives that of a user's present credentials.
+    /// Looks up and refreshes a session; `fingerprint` returns that of a user's current
+    /// credentials.
     func use(_ secrets: Secrets, now: Int64, fingerprint: (String) -> [UInt8]) -> Session? {
         let digest = secrets.digest
         guard let session = sessions.withLock({ $0[digest] }) else { return nil }

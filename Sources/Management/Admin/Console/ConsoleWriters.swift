@@ -1,13 +1,13 @@
-/// Who may change the cluster through a node's console, as far as their ACLs allow.
+/// The callers that may change the cluster through a node's console, as far as their ACLs allow.
 ///
-/// The token's holder never may: no ACL would limit it. Whoever may read records may reset the
-/// offsets of a consumer group, except under ``none``.
+/// The token's holder never may, because no ACL would limit it. A caller that may read records may
+/// reset the offsets of a consumer group, except under ``none``.
 package enum ConsoleWriters: String, CaseIterable, Sendable {
-    /// Nobody, because the operator has said so.
+    /// Nobody, by the operator's explicit choice.
     case none
-    /// Nobody, as the default of a node where no password alone opens a listener.
+    /// Nobody, by default: for a node without a listener that a password alone opens.
     case unset
-    /// Those who logged in with a password.
+    /// Users who logged in with a password.
     case users
     /// Also anonymous callers, where no Kafka listener demands a login.
     case all

@@ -2,7 +2,7 @@
 struct CrossSiteGuard: Sendable {
     static let keyHeader = "X-Chronik-Console"
 
-    /// On every response of the console; none allows another origin anything.
+    /// The headers of every console response; none of them grants anything to another origin.
     static let responseHeaders = [
         (
             "Content-Security-Policy",
@@ -18,7 +18,8 @@ struct CrossSiteGuard: Sendable {
     let hosts: AllowedHosts
     let usesTLS: Bool
 
-    /// Also where a login is needed, or a page that rebinds its name could try passwords.
+    /// Checks the host even where a login is needed, or a page that rebinds its name could try
+    /// passwords.
     func checkHost(_ request: AdminRequest) throws(ConsoleError) {
         guard !hosts.allows(request.host) else { return }
         throw ConsoleError(
@@ -28,9 +29,9 @@ struct CrossSiteGuard: Sendable {
         )
     }
 
-    /// For the API only: a link from another site may open the page.
+    /// Checks the origin of API requests only, so that a link from another site may open the page.
     func checkOrigin(_ request: AdminRequest) throws(ConsoleError) {
-        // Without TLS here, a proxy in front may have it.
+        // Without TLS here, a proxy in front may still terminate TLS.
         let own = (usesTLS ? ["https"] : ["http", "https"]).map { "\($0)://\(request.host ?? "")" }
         guard ["same-origin", "none"].contains(request.fetchSite ?? "none"),
             request.origin.map({ own.contains($0) }) ?? true

@@ -1,6 +1,6 @@
 import Platform
 
-/// What the routes under `/admin/links` ask of a node; it is called on an event loop.
+/// The node behind the routes under `/admin/links`; it is called on an event loop.
 package protocol LinkBackend: Sendable {
     func respond(
         to request: LinkRequest,
@@ -11,13 +11,13 @@ package protocol LinkBackend: Sendable {
 /// Which topics a response may name.
 package enum LinkAudience: Sendable {
     case unrestricted
-    /// Problems are only counted, since they may name any topic or group.
+    /// Issues are only counted, since they may name any topic or group.
     case restricted(mayDescribe: @Sendable (String) -> Bool)
 }
 
 /// A request about links; `topics` are patterns, and `nil` stands for the whole link.
 package enum LinkRequest: Sendable, Equatable {
-    /// What is set of a link; `nil` leaves the default, or the current value.
+    /// The settings of a link; `nil` keeps the default, or the current value.
     package struct Options: Sendable, Equatable {
         package var bootstrap: [SocketAddress]?
         /// Empty for none.
@@ -41,13 +41,14 @@ package enum LinkRequest: Sendable, Equatable {
     package struct PromotionOptions: Sendable, Equatable {
         package static let maxWaitMilliseconds = 20_000
 
-        /// The ids of differences that do not stop it.
+        /// The ids of the differences that do not stop the promotion.
         package var accepted: [String]
-        /// The caller has seen the plan and stopped the writers, so it begins without another.
+        /// The caller has seen the plan and stopped the writers, so the promotion begins without
+        /// another plan.
         package var isFenced: Bool
-        /// How long the response waits for its end.
+        /// How long the response waits for the promotion to end.
         package var waitMilliseconds: Int
-        /// The request has none of these options, as one of release 0.3.0.
+        /// The request has none of these options, like a request of release 0.3.0.
         package var isFromEarlierRelease = false
 
         package init(accepted: [String] = [], isFenced: Bool = false, waitMilliseconds: Int = 0) {
@@ -57,7 +58,7 @@ package enum LinkRequest: Sendable, Equatable {
         }
     }
 
-    /// A topic as the status of the cluster that promoted it describes it.
+    /// A promoted topic, as the status of the promoting cluster describes it.
     package struct PromotedTopic: Sendable, Equatable {
         package let name: String
         package let topicID: String
@@ -87,7 +88,7 @@ package enum LinkRequest: Sendable, Equatable {
     case alter(String, Options)
     case pause(String, topics: [String]? = nil)
     case resume(String, topics: [String]? = nil)
-    /// With `isBack`, what this cluster has got since the promotion.
+    /// With `isBack`, compares what this cluster has received since the promotion.
     case compare(String, topics: [String]? = nil, isBack: Bool = false)
     case promote(
         String,

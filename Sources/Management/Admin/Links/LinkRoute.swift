@@ -1,6 +1,6 @@
 import Platform
 
-/// A path under `/admin/links`, which reads the body of its request.
+/// A route under `/admin/links`; it also parses the body of its request.
 package enum LinkRoute: Sendable {
     package enum Action: String, CaseIterable, Sendable {
         case create, alter, pause, resume, promote, failover, rejoin, delete
@@ -17,7 +17,7 @@ package enum LinkRoute: Sendable {
     case change(String, Action)
 
     package static let prefix = "/admin/links"
-    /// More than other routes take: a rejoin lists an offset for each partition.
+    /// Larger than for other routes, because a rejoin lists an offset for each partition.
     package static let maxBodyBytes = 256 << 10
 
     private static let options = [

@@ -5,9 +5,11 @@ import LogStorage
 import ObjectStorage
 import Platform
 
-/// The newest recovery point in the bucket, which may have more than the survivors of a lost majority.
+/// The newest recovery point in the bucket, which may have more data than the survivors of a lost
+/// majority.
 ///
-/// It is no part of a plan's id, so a survivor that cannot read the bucket can still apply the plan.
+/// It is not part of a plan's id, so a survivor that cannot read the bucket can still apply the
+/// plan.
 package struct BucketSurvey: Sendable {
     private struct Saved {
         let point: RecoveryPoint
@@ -23,7 +25,7 @@ package struct BucketSurvey: Sendable {
 
     private let contents: Contents
 
-    /// Without a store.
+    /// A survey for a node without an object store.
     package init() {
         contents = .notRead(
             reason: "object.store.url is not set; give the node's configuration with --config"

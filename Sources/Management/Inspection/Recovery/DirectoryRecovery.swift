@@ -10,12 +10,12 @@ import Partitions
 import Platform
 import WriteAheadLog
 
-/// Prepares a stopped node to go on after its cluster has lost a majority for good; blocks.
+/// Prepares a stopped node to continue after its cluster has permanently lost a majority; blocks.
 ///
-/// The logs that count move into segments, under a new term and without their Raft membership, and
-/// the WAL and all other replicas go to the quarantine. A ``RepairJournal`` makes that atomic.
+/// The chosen logs move into segments, under a new term and without their Raft membership, and the
+/// WAL and all other replicas go to the quarantine. A ``RepairJournal`` makes that atomic.
 package final class DirectoryRecovery {
-    /// What a call of `recover` asks for.
+    /// The options of a call of `recover`.
     package struct Request: Sendable {
         /// The saved states of the survivors; this node's own may be among them.
         package var stateFiles: [String] = []

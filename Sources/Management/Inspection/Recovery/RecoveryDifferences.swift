@@ -25,7 +25,7 @@ extension RecoveryPlan {
         return found + kinds.map { $0.lostChanges("after the survivors' last entries") }
     }
 
-    /// The logs that go on, and may end earlier than they did.
+    /// The logs that continue, but may end earlier than they did.
     var shortenedLogs: [TopicPartition: (topicID: KafkaUUID, end: Int64)] {
         let short = partitions.filter { [.mayBeShort, .reset].contains($0.outcome) }
         return Dictionary(short.map { ($0.id, ($0.topicID, $0.endOffset)) }) { first, _ in first }

@@ -5,18 +5,18 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// How the survivors of a lost majority go on, and what that may lose.
+/// How the survivors of a lost majority continue, and what that may lose.
 ///
-/// It follows from their states alone, so each of them computes the same plan with the same id.
-/// Of each Raft group the most up-to-date surviving log counts, as in an election.
+/// The plan follows from their states alone, so each survivor computes the same plan with the same
+/// id. For each Raft group the most up-to-date surviving log is chosen, as in an election.
 package struct RecoveryPlan {
     enum Outcome {
         /// A majority of the replicas survives, so every acknowledged record does.
         case complete
         case mayBeShort
-        /// No replica survives, and it stays offline.
+        /// No replica survives, and the partition stays offline.
         case lost
-        /// No replica survives, and it begins again at offset 0.
+        /// No replica survives, and the partition begins again at offset 0.
         case reset
     }
 
@@ -26,7 +26,7 @@ package struct RecoveryPlan {
         let topicID: KafkaUUID
         let groupID: UInt64
         let outcome: Outcome
-        /// The node whose log counts; `nil` if it is lost.
+        /// The node whose log is chosen; `nil` if the partition is lost.
         let source: Int32?
         let endOffset: Int64
         let wasInSync: Bool
@@ -37,7 +37,8 @@ package struct RecoveryPlan {
 
     package let id: String
     let clusterID: String
-    /// The new directory id of each survivor: one that has not applied the plan is refused.
+    /// The new directory id of each survivor, so that a survivor that has not applied the plan is
+    /// refused.
     let survivors: [Int32: KafkaUUID]
     let lostNodes: [Int32]
     let metadataSource: Int32
@@ -46,7 +47,7 @@ package struct RecoveryPlan {
     /// The newest surviving metadata, without users and ACLs.
     let image: MetadataImage
 
-    /// `states` are those of all survivors, of one cluster and by rising node id.
+    /// `states` are those of all survivors of one cluster, in ascending order of node id.
     init(_ states: [SurvivorState], resetsLostPartitions: Bool) throws(InspectionError) {
         let logs = states.map { state in
             (node: state.nodeID, replicas: Dictionary(state.replicas.map { ($0.key, $0) }) { $1 })
@@ -69,7 +70,7 @@ package struct RecoveryPlan {
         try Self.check(states, image)
         var checksum: UInt32 = resetsLostPartitions ? 1 : 0
         for state in states {
-            // Without its own checksum, after which every CRC would be the same.
+            // Skips the state's own checksum, which would make every CRC the same.
             checksum = state.encoded().dropFirst(4).withUnsafeBytes { [checksum] in
                 CRC32C.checksum($0, continuing: checksum)
             }

@@ -6,11 +6,11 @@ import LogStorage
 import NodeCore
 import Platform
 
-/// What one stopped node has of the cluster: enough for every survivor to make the same plan.
+/// One stopped node's state of the cluster: enough for every survivor to make the same plan.
 ///
 /// Its file has a CRC-32C u32 of the rest, a version u8 (0), and the fields.
 package struct SurvivorState {
-    /// How far a replica's log goes; the metadata's has the zero topic id.
+    /// Where a replica's log ends; the metadata's replica has the zero topic id.
     struct Replica {
         struct Key: Hashable {
             let topicID: KafkaUUID
@@ -19,10 +19,10 @@ package struct SurvivorState {
             static let metadata = Key(topicID: .zero, index: 0)
         }
 
-        /// Of logs that end alike, the one with the lowest value is kept.
+        /// Among logs with the same end, the one with the lowest value is kept.
         enum Condition: UInt8 {
             case intact = 0
-            /// It has every entry up to its end, but may have acknowledged more.
+            /// The replica has every entry up to its end, but may have acknowledged more.
             case abstaining = 1
             case damaged = 2
         }
@@ -41,7 +41,7 @@ package struct SurvivorState {
     let nodeID: Int32
     let directoryID: KafkaUUID
     let highestTerm: UInt64
-    /// Those that have at least one entry; the metadata only if no record of it is missing.
+    /// The replicas with at least one entry; the metadata's only if none of its records is missing.
     let replicas: [Replica]
     /// Without users and ACLs.
     let image: MetadataImage
