@@ -14,7 +14,7 @@ import Testing
 @Suite struct ProxyWindowTests {
     /// Calls whose responses the test triggers.
     private final class ScriptedCalls: NodeCalls, @unchecked Sendable {
-        let recorder: [Int32: UInt64] = [:]
+        let livePeers: [Int32: UInt64] = [:]
         // Unchecked: the simulation runs on one thread.
         struct Asked {
             let node: Int32
