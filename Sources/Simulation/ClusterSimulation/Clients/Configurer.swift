@@ -39,7 +39,7 @@ final class Configurer: @unchecked Sendable {
             let topic = world.topics[client.generator.below(world.topics.count)].name
             last += 1
             let key = Self.keys[client.generator.below(Self.keys.count)]
-            // A lower `flush.messages` would turn `write.caching` off for good.
+            // A lower `flush.messages` would turn `write.caching` off permanently.
             let value = last + (key == "flush.messages" ? TopicWriteCaching.flushMessages : 0)
             await set("\(value)", of: Setting(topic: topic, key: key))
         }

@@ -9,7 +9,7 @@ final class Restorer: @unchecked Sendable {
 
     private static let maxFetches = 200
     private static let seeks = 16
-    /// A pass ends after so many fetches in a row without progress.
+    /// A pass ends after this many consecutive fetches without progress.
     private static let maxIdleFetches = 3
 
     private let place: TopicPartition

@@ -135,7 +135,7 @@ struct HeartbeatSession<Messages: HeartbeatMessages>: MemberSession {
         case .unreleasedInstanceId where epoch == nil: break
         case .unsupportedVersion: break
         default:
-            // The heartbeat's records may be committed all the same.
+            // The heartbeat's records may still be committed.
             knowledge.loseResponse()
             member.handleCoordinatorError(code, of: Messages.Request.apiKey)
         }

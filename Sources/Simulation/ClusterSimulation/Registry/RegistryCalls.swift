@@ -16,7 +16,7 @@ struct RegistryCalls: Sendable {
     private enum Reply {
         case success(ExactJSON, during: ClosedRange<Int>)
         case notFound(during: ClosedRange<Int>)
-        /// A change may have been made all the same.
+        /// The request failed, but its change may still have been applied.
         case failure
     }
 

@@ -496,7 +496,9 @@ package final class ClusterRun {
         return false
     }
 
-    /// A node that is lost and not replaced may hold the level back for good.
+    /// Waits for the newest feature level, unless a node is wiped.
+    ///
+    /// A node that is lost and not replaced may block the upgrade permanently.
     private func waitForNewestLevel() -> Bool {
         wait("the newest feature level is finalized", seconds: 60) {
             world.nodes.contains(where: \.isWiped)

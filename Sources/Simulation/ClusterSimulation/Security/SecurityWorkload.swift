@@ -51,7 +51,7 @@ final class SecurityWorkload: @unchecked Sendable {
 
     /// Creates a user, waits until the nodes agree, and has each of them serve that user.
     func awaitConvergence(of nodes: [SimulatedNode]) async {
-        // A node that is lost for good may hold the cluster at a level without users.
+        // A permanently lost node may keep the cluster at a feature level without users.
         guard nodes.contains(where: { $0.image.featureLevel >= .level2 }) else { return }
         await administrator.admit(.newcomer)
         world.narrate("a new user is created")

@@ -19,7 +19,7 @@ struct QueuePlan {
         case none
         /// Some have a time header for tomorrow.
         case farJobs
-        /// The first group's workers leave for good.
+        /// The first group's workers leave permanently.
         case deserted
     }
 

@@ -328,7 +328,7 @@ final class UndoRound: @unchecked Sendable {
                 if world.isDeleted(topic.name) { world.deletes(otherName) }
             }
         }
-        // Unless a fault explains what a plan calls missing, the ledger must hold all the same.
+        // Unless a fault explains what an undo plan reports as missing, the ledger must still hold.
         let accepts = acceptsMissing || (mayBeFinal && world.isHealed)
         switch await calls.undo(act.summary, as: name, acceptingMissing: accepts) {
         case .failed(let reason): return "the undo of act \(id) fails: \(reason)"

@@ -82,7 +82,7 @@ struct CompactionChecks {
         }
     }
 
-    /// Whether less than so many milliseconds lie between two times of the history.
+    /// Whether two times of the history are less than `milliseconds` apart.
     private static func isWithin(_ milliseconds: Int64, from: Int64, to: Int64) -> Bool {
         (Int128(to) - Int128(from)) < Int128(milliseconds) * 1_000_000
     }

@@ -81,7 +81,7 @@ package struct ShareHistory: Sendable {
         package let offset: Int64
         package let kind: Kind
         package let sentAt: Int64
-        /// Without a confirmation it may take effect all the same.
+        /// When the acknowledgement was confirmed; an unconfirmed one may still take effect.
         package var confirmedAt: Int64?
 
         package init(_ kind: Kind, offset: Int64, fetch: Int, sentAt: Int64) {

@@ -14,7 +14,8 @@ package struct ShareSources {
     package struct Removal {
         /// The topics of queued records that retention or compaction shortens.
         ///
-        /// Each keeps a record for at least so many milliseconds, before a group's extension.
+        /// Each value is the minimum number of milliseconds for which the topic keeps a record,
+        /// before a group's extension.
         package var minAges: [String: Int64] = [:]
         /// The offsets below which an operator may have deleted records.
         package var deletedBefore: [TopicPartition: Int64] = [:]
