@@ -72,7 +72,8 @@ enum ChronikProgram {
         while true { pause() }
     }
 
-    /// Nothing is buffered, and other threads may be inside libraries: no exit handler runs.
+    /// Reports the error and exits without exit handlers: nothing is buffered, and other threads
+    /// may be inside libraries.
     private static func fail(_ error: any Error, on output: Output) -> Never {
         let error = CommandError(error)
         output.report(error)

@@ -1,16 +1,16 @@
 import Arguments
 
-/// A command that does something, such as `topic create`.
+/// An executable command, such as `topic create`.
 ///
 /// Its parameters are static constants, named in ``spec`` and read from `context.arguments`.
 protocol Command: SendableMetatype {
     static var spec: CommandSpec { get }
 
-    /// Runs on `context.loop`; returning is success, and ``CommandError`` the way to fail.
+    /// Runs on `context.loop`; it returns on success, and throws ``CommandError`` to fail.
     static func run(_ context: CommandContext) async throws
 }
 
-/// A place in the tree of commands.
+/// A node in the tree of commands.
 enum CommandNode: Sendable {
     case command(any Command.Type)
     /// The spec's options apply to every member.

@@ -1,7 +1,7 @@
 import Arguments
 import Platform
 
-/// What a command runs with.
+/// The arguments, environment and output of a running command.
 struct CommandContext: Sendable {
     let arguments: ParsedArguments
     let environment: [String: String]

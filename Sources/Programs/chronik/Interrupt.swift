@@ -13,7 +13,7 @@ final class Interrupt: Sendable {
 
     private let state = Mutex(State.unhandled)
 
-    /// From now on the first signal sets ``isRequested`` and calls `body` on the loop.
+    /// Makes the first signal set ``isRequested`` and call `body` on the loop.
     func handle(_ body: @escaping @Sendable () -> Void = {}) {
         let isLate = state.withLock { state in
             switch state {
@@ -30,7 +30,7 @@ final class Interrupt: Sendable {
         state.withLock { if case .requested = $0 { true } else { false } }
     }
 
-    /// Sleeps, but not long beyond a handled signal.
+    /// Sleeps, but returns soon after a handled signal.
     func sleep(nanoseconds: Int64, on loop: EventLoop) async {
         let end = loop.clock.monotonicNanoseconds + nanoseconds
         while !isRequested, case let rest = end - loop.clock.monotonicNanoseconds, rest > 0 {
@@ -38,7 +38,7 @@ final class Interrupt: Sendable {
         }
     }
 
-    /// Takes a signal; false if the process is to end now.
+    /// Delivers a signal; false if the process must end now.
     func deliver() -> Bool {
         let bodies: [@Sendable () -> Void]? = state.withLock { state in
             guard case .handled(let bodies) = state else { return nil }

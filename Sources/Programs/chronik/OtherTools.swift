@@ -1,13 +1,13 @@
 import Arguments
 
-/// What the commands and flags of rpk, kcat and Kafka's scripts are called here.
+/// The equivalents here of the commands and flags of rpk, kcat and Kafka's scripts.
 enum OtherTools {
     struct Hint {
-        /// The command that it applies to, with those below it; empty for all.
+        /// The command that the hint applies to, with its subcommands; empty for all.
         let scope: [String]
         /// Each is a flag, or the words of a command below the scope.
         let spellings: [[String]]
-        /// In backticks it has whole commands, and options of the scope.
+        /// Backticks in the advice enclose whole commands, or options of the scope.
         let advice: String
     }
 
@@ -41,7 +41,7 @@ enum OtherTools {
             .max { $0.scope.count < $1.scope.count }?.advice
     }
 
-    /// By scope: spellings with commas between them, and their advice.
+    /// The hints from the table, which has, per scope, comma-separated spellings and their advice.
     static let hints: [Hint] = table.flatMap { scope, rows in
         rows.map { spellings, advice in
             Hint(

@@ -54,7 +54,7 @@ enum Generator {
         FileHandle.standardError.write(Data((text + "\n").utf8))
     }
 
-    /// What brokers speak: requests, their responses, and records, by name.
+    /// The schemas that brokers use: requests, their responses, and records, sorted by name.
     private static func wantedSchemas(in folders: ArraySlice<String>) throws -> [Schema] {
         var schemas: [String: Schema] = [:]
         for folder in folders {
@@ -102,7 +102,7 @@ enum Generator {
         return out.text
     }
 
-    /// Writes only what changed, and removes what no schema gives any more.
+    /// Writes only the files that changed, and removes those that no schema produces.
     private static func write(_ files: [(name: String, text: String)], to path: String) throws {
         let manager = FileManager.default
         let folder = URL(fileURLWithPath: path)

@@ -147,7 +147,7 @@ struct MessageWriter {
         }
     }
 
-    /// Where the field stands among the others, not among the tags.
+    /// The condition under which the field is encoded inline, rather than as a tagged field.
     private func inlineCondition(_ field: Field, _ versions: Versions) -> String? {
         guard !field.tagged.isEmpty else { return field.versions.condition(within: versions) }
         guard field.versions.low < field.tagged.low else { return "false" }
@@ -285,7 +285,7 @@ struct MessageWriter {
         if inline != "false" {
             out.when(inline) { out in encode(field, writer: "writer", versions: versions, &out) }
         }
-        // A response answers what the client can read: what its version cannot carry is left out.
+        // A response omits the fields that the client's version cannot carry, without an error.
         guard schema.kind != .response, !field.ignorable,
             let present = field.versions.condition(within: versions)
         else { return }
@@ -379,7 +379,7 @@ struct MessageWriter {
         case .array(let element):
             out.line("\(writer).writeCount(\(value).count, flexible: \(flexible))")
             if case .structure = element {
-                // A structure is not copied to be written.
+                // Uses indexes, so that a structure is not copied to be written.
                 out.block("for place in \(value).indices") { out in
                     encodeValue("\(value)[place]", element, writer, flexible, &out)
                 }

@@ -1,4 +1,5 @@
-/// Writes the Swift that fills a message for tests: every field its version has, none at its default.
+/// Writes the Swift that fills a message for tests: every field of its version, none at its
+/// default.
 struct SampleWriter {
     let schema: Schema
 

@@ -186,8 +186,10 @@ struct Schema {
         }
     }
 
-    /// What clients, brokers' own topics or tools need; what only controllers say to each other is
-    /// left out, as are the requests to a share coordinator, which the broker does not have.
+    /// Whether clients, brokers' internal topics or tools need the message.
+    ///
+    /// Messages between controllers are left out, as are the requests to a share coordinator, which
+    /// the broker does not have.
     var isWanted: Bool {
         switch kind {
         case .request: listeners.contains("broker") && !name.contains("ShareGroupState")

@@ -1,7 +1,7 @@
 import HTTP
 import Platform
 
-/// Requests to an admin port of the command's cluster.
+/// Sends requests to an admin port of the command's cluster.
 struct AdminClient {
     /// A response whose status is not 200.
     struct Refusal: CommandErrorConvertible {
@@ -59,7 +59,7 @@ struct AdminClient {
         return try await transport.send(.get, path, query: query, to: locator.locate(for: .reading))
     }
 
-    /// It is sent once, since a request without a response may have taken effect.
+    /// Sends a POST only once, since a request without a response may have taken effect.
     @discardableResult
     func post(_ path: String, body: JSONValue? = nil) async throws -> AdminDocument {
         try await transport.send(.post, path, body: body, to: locator.locate(for: .changing))

@@ -4,9 +4,10 @@ import Configuration
 import HTTP
 import Platform
 
-/// Where an admin port or a registry is, and the credentials for it.
+/// The address of an admin port or a registry, and the credentials for it.
 ///
-/// An address without a scheme means HTTPS if the brokers use TLS and it is not on loopback.
+/// An address without a scheme means HTTPS if the brokers use TLS and the address is not on
+/// loopback.
 struct AdminEndpoint {
     /// The settings that hold a login.
     struct Login {
@@ -36,7 +37,7 @@ struct AdminEndpoint {
     /// The value of the Authorization header: the token if there is one, else the user.
     let authorization: String?
 
-    /// Where to look for the admin port of the broker that was reached at `broker`.
+    /// The candidate addresses for the admin port of the broker that was reached at `broker`.
     static func addresses(
         of port: TargetCluster.AdminPort,
         at broker: SocketAddress,
@@ -52,7 +53,8 @@ struct AdminEndpoint {
             let named = "\(scheme)\(SocketAddress(host: broker.host, port: number))"
             let bound = "\(scheme)\(url.host):\(number)"
             if ["0.0.0.0", "[::]"].contains(url.host) { return [named] }
-            // This machine may not be that node, and then anybody may listen on its loopback.
+            // This machine may not be that node, in which case any process may listen on its
+            // loopback.
             let isLocal = HTTPURL("http://\(broker)")?.isLoopback == true
             if url.isLoopback && !isLocal { return sendsCredentials ? [named] : [bound, named] }
             return [named, bound].distinct

@@ -2,7 +2,7 @@ import Configuration
 import HTTP
 import TLS
 
-/// HTTP to admin ports, which trusts the store of `--command-config` too.
+/// An HTTP client for admin ports, which also trusts the store of `--command-config`.
 ///
 /// The port's certificate need not be from the brokers' authority, so `--tls-ca` or the system's
 /// authorities are tried next.
@@ -13,7 +13,7 @@ struct AdminHTTPClient {
     init(name: String, timeoutMilliseconds: Int, _ options: ConnectionOptions) throws(CommandError)
     {
         http = try options.httpClient(name: name, timeoutMilliseconds: timeoutMilliseconds)
-        // A store that cannot be read fails the connection to the brokers, which says why.
+        // An unreadable store also fails the connection to the brokers, which reports the reason.
         trustStore = options[.commandConfig] == nil ? nil : try? options.tls().authorityFile()
     }
 

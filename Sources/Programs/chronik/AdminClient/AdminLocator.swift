@@ -5,11 +5,12 @@ import Platform
 
 /// Finds an admin port that responds and belongs to the command's cluster.
 ///
-/// It is that of `--admin`, or else of a given broker, or else of another broker of their cluster.
+/// It takes the port of `--admin`, or else of a given broker, or else of another broker of their
+/// cluster.
 final class AdminLocator {
     enum Purpose { case reading, changing }
 
-    /// The admin port is not, or may not be, of the brokers' cluster.
+    /// The admin port does not, or may not, belong to the brokers' cluster.
     struct Mismatch: CommandErrorConvertible {
         let message: String
 
@@ -21,7 +22,7 @@ final class AdminLocator {
         }
     }
 
-    /// The last one that was found.
+    /// The endpoint that was found last.
     private(set) var current: AdminEndpoint?
     private let given: AdminEndpoint?
     private let brokers: [SocketAddress]
@@ -49,7 +50,7 @@ final class AdminLocator {
         )
     }
 
-    /// One per host, of `--admin` and the brokers that have responded.
+    /// One admin URL per host, from `--admin` and the brokers that have responded.
     var knownURLs: [HTTPURL] {
         let found = addresses(of: brokers + target.advertised).compactMap {
             try? AdminEndpoint($0, options)
@@ -92,7 +93,7 @@ final class AdminLocator {
                     lastResort = endpoint
                 } catch {
                     if CommandError(error).exitCode == .denied { throw error }
-                    // A node that says why it does not serve explains more than a closed port.
+                    // A node's refusal explains more than a closed port, so it is preferred.
                     if failure == nil || error is AdminClient.Refusal { failure = error }
                 }
             }
@@ -116,7 +117,10 @@ final class AdminLocator {
             )
     }
 
-    /// While no broker responds, the default port may: a node may be starting, or need a login.
+    /// The admin addresses to try.
+    ///
+    /// While no broker responds, the default port is tried: a node may be starting, or need a
+    /// login.
     private func addresses(of brokers: [SocketAddress]) -> [String] {
         let keys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
         let sendsCredentials = keys.contains { options[$0] != nil }
@@ -143,7 +147,7 @@ final class AdminLocator {
         return failures.first?.atFirstContact(with: settings)
     }
 
-    /// The id of the port's node, if it is of the command's cluster.
+    /// The id of the port's node, if that node belongs to the command's cluster.
     private func probe(_ endpoint: AdminEndpoint, for purpose: Purpose) async throws -> Int32 {
         let members = try await transport.send(.get, "admin/cluster/members", to: endpoint)
         let source = "the admin port \(endpoint.url.authority)"
@@ -165,7 +169,8 @@ final class AdminLocator {
         return try members.id("node_id")
     }
 
-    /// On the admin port's own host, which has many names, the broker's port is enough.
+    /// Whether the members include a given broker; on the admin port's own host, which has many
+    /// names, a matching port is enough.
     private func listsGivenBroker(_ members: AdminDocument, from url: HTTPURL) throws -> Bool {
         let listed = try members.list("members").flatMap(\.kafkaAddresses).compactMap {
             SocketAddress($0)

@@ -1,7 +1,7 @@
 import Platform
 
 extension CommandContext {
-    /// Reads until `isFinal` holds or the time is over, and returns the last reading.
+    /// Reads until `isFinal` holds or the timeout expires, and returns the last reading.
     ///
     /// Within that time, a node that is starting or cannot be reached is asked again.
     func poll<Value>(

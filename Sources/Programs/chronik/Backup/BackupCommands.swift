@@ -17,6 +17,8 @@ private func table(of points: [AdminDocument]) throws -> Table {
     return Table(["id", "time", "topics", "tiered_topics", "size", "omitted_topics"], rows: rows)
 }
 
+/// The topics whose records a point omits.
+///
 /// A node of release 0.2.0 names none, and no node names those that the caller may not describe.
 private func omittedTopics(of point: AdminDocument) -> [String] {
     point.json["omitted_topics"]?.arrayValue?.compactMap(\.stringValue) ?? []

@@ -13,7 +13,7 @@ struct VerifyBackupCommand: Command {
         parameters: [point]
     )
 
-    /// For a node or a store that is unavailable for a moment.
+    /// How long to retry while a node or a store is briefly unavailable.
     private static let retryMilliseconds = 30_000
 
     static func run(_ context: CommandContext) async throws {
@@ -67,7 +67,7 @@ struct VerifyBackupCommand: Command {
             return id
         }
         let listing = try await admin.get("admin/cluster/recovery-points")
-        // It may be the newest, which is the one that a restore takes.
+        // An unreadable point may be the newest, which is the one that a restore takes.
         if let damaged = try listing.list("unreadable").first?.json.stringValue {
             throw CommandError(damaged, remedy: "name another point with --point")
         }
@@ -80,7 +80,7 @@ struct VerifyBackupCommand: Command {
         return try newest.text("id")
     }
 
-    /// A bar on a terminal; elsewhere a line for each tenth.
+    /// Shows a bar on a terminal, and otherwise prints a line for each tenth.
     private static func showProgress(
         from before: Int64,
         to done: Int64,

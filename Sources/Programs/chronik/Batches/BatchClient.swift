@@ -5,7 +5,7 @@ import Platform
 
 /// Asks brokers about many items in few requests; an item that fails does not stop the others.
 final class BatchClient {
-    /// What a response says of one item.
+    /// The result for one item in a response.
     struct Entry<Key, Value> {
         let key: Key
         let result: Result<Value, ClientError>
@@ -34,7 +34,7 @@ final class BatchClient {
         }
     }
 
-    /// Where the requests about items go.
+    /// Selects the broker that gets the request about an item.
     enum Route<Key> {
         case to(Destination)
         case leader((Key) -> TopicPartition)
@@ -42,13 +42,13 @@ final class BatchClient {
     }
 
     static let itemsPerRequest = 1_000
-    /// How long a broker may take for a change, within the client's own timeout of a request.
+    /// How long a broker may take for a change; shorter than the client's own request timeout.
     static let changeTimeoutMilliseconds: Int32 = 30_000
 
     let context: CommandContext
     let cluster: ClusterClient
     let failures: FailureReport
-    /// In place of the settings' own.
+    /// Overrides the retry timeout of the client's settings.
     var retryTimeout: Int64?
 
     init(_ context: CommandContext, _ cluster: ClusterClient) {
@@ -67,7 +67,8 @@ final class BatchClient {
         try client.failures.check()
     }
 
-    /// A result for every key; those that fail while a leader or a coordinator moves are retried.
+    /// Returns a result for every key; keys that fail while a leader or a coordinator moves are
+    /// retried.
     ///
     /// Each broker has `inFlight` requests at a time, with at most `limit` keys each.
     func ask<Key: Hashable, Request: KafkaRequest, Value>(
@@ -127,7 +128,7 @@ final class BatchClient {
         return results
     }
 
-    /// The same request to every broker.
+    /// Sends the same request to every broker.
     func askEveryBroker<Request: KafkaRequest>(
         _ request: Request,
         errorCode: @escaping @Sendable (Request.Response) -> Int16

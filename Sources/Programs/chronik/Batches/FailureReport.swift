@@ -50,7 +50,7 @@ final class FailureReport {
 }
 
 extension Output {
-    /// What a command changed; for people, no headings without a row.
+    /// Prints what a command changed; in table format, an empty table is omitted.
     func print(changes: Table) {
         if format == .json || !changes.rows.isEmpty { print(changes) }
     }

@@ -4,7 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 
 extension ValueKind where Value == String {
-    /// A name in the form that strings of responses have, so that the two can be compared.
+    /// A name in the form of the strings in responses, so that the two can be compared.
     static func wireName(_ placeholder: String) -> Self {
         Self(placeholder, expected: "a name") { $0.isEmpty ? nil : String(wireBytes: $0.utf8) }
     }

@@ -5,7 +5,7 @@ import KafkaMessages
 import Platform
 import Synchronization
 
-/// `chronik bundle`: what a bug report needs, in one archive.
+/// `chronik bundle`: collects the data for a bug report in one archive.
 enum BundleCommand: Command {
     static let path = Positional(
         .path(),
@@ -48,9 +48,9 @@ enum BundleCommand: Command {
     }
 }
 
-/// The parts of a bundle, most of which are what another command prints as JSON.
+/// The parts of a bundle, most of which are the JSON output of another command.
 private struct BundleCollection {
-    /// Keeps what a command prints.
+    /// Records a command's output.
     private final class Recorder: Terminal {
         let streams = Mutex<[OutputStream: [UInt8]]>([:])
 
@@ -176,7 +176,8 @@ private struct BundleCollection {
         }
     }
 
-    /// What a command prints counts although it fails, as `health` does for an unhealthy cluster.
+    /// Adds a command's output even if the command fails, as `health` does for an unhealthy
+    /// cluster.
     private mutating func add(_ name: String, printedBy words: [String]) async throws {
         guard case .run(let arguments) = try Program(ChronikProgram.commands.spec).parse(words),
             let command = ChronikProgram.commands.command(at: arguments.command[...])

@@ -1,12 +1,12 @@
-/// Takes secrets out of a configuration.
+/// Removes secrets from a configuration.
 ///
-/// Brokers hide those that they know to be secret; this does not rely on that, since Kafka's
-/// plugins have keys of their own.
+/// Brokers hide the values that they know to be secret. This type does not rely on that, since
+/// Kafka's plugins have keys of their own.
 enum Redaction {
     static let mark = "[redacted]"
 
     private static let words = ["password", "secret", "token", "jaas", "credential", "access.key"]
-    /// A path, a time or a switch is no secret, whatever it is about.
+    /// A path, a time or a switch is never a secret, whatever the rest of its key.
     private static let harmlessEndings = [".file", ".location", ".ms", ".enable", ".required"]
 
     static func value(_ value: String, of key: String) -> String {

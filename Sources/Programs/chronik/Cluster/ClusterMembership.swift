@@ -28,7 +28,7 @@ struct ClusterMembership {
         let document = try await admin.get("admin/cluster/members")
         responder = try document.id("node_id")
         metadataLeader = document.json["metadata_leader"]?.integerValue
-        // A node of release 0.1.0 does not say, and runs at no other level.
+        // A node of release 0.1.0 reports no level, and always runs at level 1.
         featureLevel = document.json["feature_level"]?.integerValue ?? 1
         members = try document.list("members").map {
             let state: Member.State =

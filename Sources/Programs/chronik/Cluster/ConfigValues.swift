@@ -3,10 +3,10 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Single keys of many topics and brokers, read and written in few requests.
+/// Reads and writes single keys of many topics and brokers, in few requests.
 ///
-/// A broker's keys go to that broker, since Kafka takes them nowhere else. If it is down they go to
-/// any, which Chronik accepts.
+/// A broker's keys go to that broker, since Kafka accepts them nowhere else. If it is down they go
+/// to any broker, which Chronik accepts.
 struct ConfigValues {
     struct Key: Hashable {
         enum Resource: Int8 {
@@ -29,7 +29,7 @@ struct ConfigValues {
         /// Set on the resource itself.
         case own(String?)
         case inherited(String?)
-        /// Of a Kafka broker that is down.
+        /// The key belongs to a Kafka broker that is down.
         case unreachable
 
         var text: String? {
@@ -113,7 +113,7 @@ struct ConfigValues {
     ) async throws(ClientError) -> Request.Response {
         var destination = key.destination
         if destination != .any {
-            // A broker that is down is not worth the retries of `send`.
+            // Probes once, because a broker that is down is not worth the retries of `send`.
             let probe = try? await client.sendOnce(
                 ApiVersionsRequest(),
                 to: destination,
@@ -134,7 +134,8 @@ struct ConfigValues {
         resource == .topic ? .unknownTopicOrPartition : .invalidRequest
     }
 
-    /// By request, then by resource, which a request may name only once; a broker has its own request.
+    /// Groups keys by request and then by resource, which a request may name only once; each broker
+    /// has its own request.
     private static func batches(_ keys: [Key]) -> [[[Key]]] {
         let resources = Dictionary(grouping: keys) { "\($0.resource) \($0.name)" }
             .sorted { $0.key < $1.key }.map(\.value)

@@ -108,7 +108,7 @@ struct ConnectionsCommand: Command {
         ]
     }
 
-    /// In the largest unit of which it has at least two.
+    /// A duration in the largest unit of which it has at least two.
     private static func span(_ milliseconds: Int64) -> Cell {
         let seconds = max(0, milliseconds) / 1_000
         let units: [(seconds: Int64, name: String)] = [(86_400, "d"), (3_600, "h"), (60, "m")]

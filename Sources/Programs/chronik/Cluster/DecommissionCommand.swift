@@ -41,7 +41,7 @@ struct DecommissionCommand: Command {
         guard try await plan.confirm(context) else { return }
         for id in leaving {
             let member = try cluster.member(id)
-            // Level 1 cannot drain, and a dead node must not hold the next level back for ever.
+            // Level 1 cannot drain, and a dead node must not block the next level for ever.
             if member.isDraining || (member.state == .down && cluster.featureLevel < 2) { continue }
             try await admin.post("admin/cluster/drain-node/\(id)")
         }
@@ -94,7 +94,8 @@ struct DecommissionCommand: Command {
         ids.map(\.description).joined(separator: ", ")
     }
 
-    /// Leaves out those that an interrupted run may have removed, unless that is all of them.
+    /// The nodes that are still members, since an interrupted run may have removed some; fails if
+    /// none is.
     private static func members(
         _ asked: [Int32],
         of cluster: ClusterMembership,
@@ -132,11 +133,11 @@ struct DecommissionCommand: Command {
         } catch let refusal as AdminClient.Refusal
             where refusal.isTransient && refusal.message.contains("kept for undo")
         {
-            // The metadata leader moves those replicas, which takes as long as their size needs.
+            // The metadata leader moves those replicas, in a time that depends on their size.
             context.output.note("Waiting: \(refusal.message).")
             try await remove(id, admin, context)
         } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
-            // An attempt that timed out has removed it.
+            // An attempt that timed out may have removed the node.
             guard try await !ClusterMembership(admin).members.contains(where: { $0.id == id })
             else {
                 throw refusal

@@ -34,7 +34,7 @@ struct SurvivorRow {
         message = try document.text("message")
     }
 
-    /// The node refuses if the plan has become worse since.
+    /// Elects the survivor; the node refuses if the plan has become worse since it was shown.
     func elect(_ admin: AdminClient, _ context: CommandContext) async throws {
         guard let survivor else { throw CommandError("\(id): \(message)") }
         let route = isComplete ? "elect-survivor" : "elect-unclean"

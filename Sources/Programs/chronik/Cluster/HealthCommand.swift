@@ -18,7 +18,7 @@ struct HealthCommand: Command {
     private struct Health: Printable {
         let isHealthy: Bool
         var details: Details
-        /// The problems and warnings by cause; people read it in place of the tables.
+        /// The issues and warnings by cause, which the text format shows in place of the tables.
         var grouped: JSONValue?
 
         var json: JSONValue {
@@ -67,7 +67,7 @@ struct HealthCommand: Command {
                 $0.isHealthy
             }
         } catch let refusal as AdminClient.Refusal where refusal.status == 503 {
-            // The usual remedy is this command.
+            // The usual remedy would name this very command.
             throw CommandError(
                 refusal.message,
                 remedy: "start the nodes that are missing, or see this node's log; --wait 1m waits"
@@ -77,7 +77,8 @@ struct HealthCommand: Command {
         if !health.isHealthy { throw CommandError(nil) }
     }
 
-    /// Ends at an interrupt, with the exit code of the last health; a node that fails is unhealthy.
+    /// Prints the health until an interrupt, and exits with the code of the last one; a failed
+    /// request counts as unhealthy.
     private static func follow(_ admin: AdminClient, _ context: CommandContext) async throws {
         context.interrupt.handle()
         var (shown, isHealthy) = ("", false)
@@ -94,7 +95,7 @@ struct HealthCommand: Command {
             isHealthy = health.isHealthy
             // JSON names partitions that the text only counts.
             let printed = context.output.format == .json ? health.json.text : health.text
-            // libcurl's errors say how long the attempt took.
+            // libcurl's errors include how long the attempt took, so their texts are not compared.
             let state = health.details.tables.isEmpty ? "error" : printed
             if state != shown {
                 let now = Cell.time(milliseconds: context.loop.clock.wallMilliseconds)
@@ -130,7 +131,8 @@ struct HealthCommand: Command {
                 "problems": Cell(text: found.isEmpty ? "none" : summary, json: counts),
             ]
         )
-        // People read the causes in place of the reasons; a node of 0.2.0 has only the latter.
+        // The table format shows the causes in place of the reasons; a node of 0.2.0 has only
+        // reasons.
         let hasCauses = context.output.format == .table && document.json["causes"] != nil
         let lists = [("reasons", "reason"), ("causes", "reason"), ("warnings", "warning")]
         for (name, column) in lists.dropFirst(hasCauses ? 1 : 0) where document.json[name] != nil {

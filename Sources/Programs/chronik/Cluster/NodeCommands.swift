@@ -54,7 +54,7 @@ struct TransferCommand: Command {
     static func run(_ context: CommandContext) async throws {
         let arguments = context.arguments
         let (name, index, target) = (arguments[topic], arguments[partition], arguments[node])
-        // These would change the path.
+        // A slash would change the request's path.
         guard !name.contains("/") else { throw CommandError.usage("'\(name)' is not a topic name") }
         let result = try await AdminClient(context).post(
             "admin/cluster/transfer-leader/\(name)/\(index)/\(target)"

@@ -93,7 +93,7 @@ enum ConfigSubscriptions: Command {
     }
 }
 
-/// What `set` and `unset` share.
+/// The code that `set` and `unset` share.
 enum ConfigUpdate {
     /// The JSON is a list of the changed keys, so each of them carries the warnings, if any.
     private struct Outcome: Printable {

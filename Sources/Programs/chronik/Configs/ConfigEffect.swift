@@ -1,9 +1,10 @@
 import ClusterMetadata
 import KafkaClient
 
-/// What a plan says of new values: their units, the records that would go, and the undo.
+/// The effect of new values, for a plan: their units, the records that would be deleted, and the
+/// undo.
 struct ConfigEffect {
-    /// What the plan appends to its summary.
+    /// The text that the plan appends to its summary.
     private(set) var text = ""
     private(set) var differences: [Difference] = []
     /// `nil` if the changes delete nothing.
@@ -22,7 +23,7 @@ struct ConfigEffect {
                 let old = entries.first { $0.key == key }?.value
                 text += " \(ConfigUnits.change(of: key, from: old, to: new))."
             }
-            // A broker's default of each has the prefix.
+            // A broker's default for each of these keys has the prefix `log.`.
             if let name = RetentionChange.keys.first(where: { [$0, "log." + $0].contains(key) }) {
                 topicValues.updateValue(new, forKey: name)
             }
@@ -40,7 +41,7 @@ struct ConfigEffect {
         }
         let hint = await UndoHint(for: topic.map { [.topic($0)] } ?? [], client.context)
         undo = hint
-        // What one broker of several trims is no act of the cluster.
+        // Records that one of several brokers deletes are not a cluster act, so no undo is offered.
         if case .broker = resource { return }
         text += hint.sentence
     }

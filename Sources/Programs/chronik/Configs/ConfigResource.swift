@@ -7,9 +7,9 @@ import KafkaProtocol
 import KafkaWire
 import Platform
 
-/// A key with its value, and where that comes from.
+/// A key with its value and the value's source.
 struct ConfigEntry {
-    /// By the codes of DescribeConfigs.
+    /// The names of the source codes in DescribeConfigs.
     private static let sources: [Int8: String] = [
         1: "topic", 2: "broker", 3: "cluster", 4: "static", 5: "default", 6: "logger",
         7: "subscription", 8: "group",
@@ -101,7 +101,7 @@ enum ConfigResource: CustomStringConvertible {
         case .cluster: source = "cluster"
         case .group: source = "group"
         case .clientMetrics: source = "subscription"
-        // The broker changes them itself, before it responds.
+        // The broker changes its loggers itself, before it responds.
         case .loggers: return true
         }
         let entry = entries.first { $0.key == change.key && $0.source == source }
@@ -113,7 +113,7 @@ enum ConfigResource: CustomStringConvertible {
             || Double(shown).map { $0 == Double(spelling(wanted)) } == true
     }
 
-    /// The value that a change leaves; `nil` if it is a default that is not known.
+    /// The value after a change; `nil` if it is a default that is not known.
     func value(after change: ConfigChange, in entries: [ConfigEntry]) -> String? {
         if let value = change.value { return value }
         let entry = entries.first { $0.key == change.key }
@@ -137,9 +137,10 @@ enum ConfigResource: CustomStringConvertible {
         try await describe(in: cluster).configs.map(ConfigEntry.init).sorted { $0.key < $1.key }
     }
 
-    /// How a group's configuration, or a topic's, loses or discloses the jobs of share groups.
+    /// Warnings on how a group's or a topic's configuration loses or discloses the jobs of share
+    /// groups.
     ///
-    /// Only Chronik has any; a failure to read them is noted.
+    /// Only Chronik has any; a failure to read them is printed as a note.
     func warnings(_ context: CommandContext, _ cluster: ClusterClient) async -> [String] {
         switch self {
         case .topic, .group: guard context.target.isChronik else { return [] }

@@ -1,11 +1,12 @@
 import Platform
 
-/// What tells one cluster from another, as a broker or an admin port reports it.
+/// The data that distinguishes one cluster from another, as a broker or an admin port reports it.
 struct ClusterFingerprint {
     let name: String
     /// `nil` below feature level 3.
     private(set) var uuid: String?
-    /// Those of its nodes, which also tell apart clusters without a `uuid`, and a copy of one.
+    /// The nodes' addresses, which also distinguish clusters without a `uuid`, and a cluster from
+    /// its copy.
     private(set) var addresses: Set<String>
 
     init(name: String, uuid: String?, addresses: [String]) {
@@ -44,7 +45,7 @@ struct ClusterFingerprint {
 }
 
 extension AdminDocument {
-    /// Of a member; release 0.1.0 lists no listeners.
+    /// A member's Kafka addresses; release 0.1.0 lists no listeners.
     var kafkaAddresses: [String] {
         let listeners = (json["listeners"]?.arrayValue ?? []).map { $0["address"] }
         return (listeners + [json["kafka_address"]]).compactMap { $0?.stringValue }

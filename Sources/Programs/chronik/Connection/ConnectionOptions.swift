@@ -11,9 +11,10 @@ import TLS
 
 /// Where the cluster is and how to log in, from options, variables and a profile.
 ///
-/// Options win. A profile named by `--profile` wins over variables; any other loses to them. The
-/// profile `default` counts only while nothing else names brokers, so that its password does not go
-/// to another cluster. A client.properties ranks just below whatever names it.
+/// Options have the highest priority. A profile named by `--profile` overrides variables, and
+/// variables override any other profile. The profile `default` applies only if nothing else names
+/// brokers, so that its password does not go to another cluster. A client.properties ranks just
+/// below the layer that names it.
 struct ConnectionOptions {
     private struct Layer {
         var values: [ConnectionKey: String]
@@ -85,7 +86,7 @@ struct ConnectionOptions {
                 throw .usage("\(error)")
             }
         }
-        // A login that is set beside one registry does not go to another.
+        // A login that is configured together with one registry is not sent to another.
         let registry = layers.lazy.compactMap { $0.values[.registry] }.first
         for index in layers.indices where layers[index].values[.registry] ?? registry != registry {
             for key in ConnectionKey.registryLogin { layers[index].values[key] = nil }
@@ -133,7 +134,7 @@ struct ConnectionOptions {
         return value
     }
 
-    // MARK: What follows from them
+    // MARK: Derived settings
 
     func brokers() throws(CommandError) -> [SocketAddress] {
         try value(.brokers, ConnectionKey.addresses) ?? [
@@ -154,7 +155,7 @@ struct ConnectionOptions {
             ?? ClientSettings(clientID: "").retryTimeout
     }
 
-    /// For an admin port or a registry.
+    /// An HTTP client for an admin port or a registry.
     func httpClient(name: String, timeoutMilliseconds: Int) throws(CommandError) -> any HTTPClient {
         let settings = CurlClient.Options(
             name: name,
@@ -181,7 +182,8 @@ struct ConnectionOptions {
             if let file = layer.properties {
                 let weaker = settings.stores
                 settings.stores = file.stores
-                // Else the system's authorities would be trusted in place of the given ones.
+                // Keeps the lower layers' files, or the system's authorities would be trusted in
+                // place of the given ones.
                 if file.stores.authority == nil {
                     settings.stores.authorityFile = weaker.authorityFile
                 }
@@ -264,7 +266,8 @@ extension CommandContext {
         } catch {
             throw error.atFirstContact(with: settings)
         }
-        // In a list that mixes clusters, the first to respond may not be the one that was meant.
+        // Checks the other brokers too: in a list that mixes clusters, the first to respond may be
+        // the wrong one.
         let others = cluster.bootstrap.filter { target.adminPorts[$0] == nil }
         try await target.survey(others, settings, on: loop)
         return cluster

@@ -8,7 +8,7 @@ struct Profiles {
 
     /// Reads `$XDG_CONFIG_HOME/chronik/profiles.toml`, which need not exist.
     init(environment: [String: String], files: FileSystem) throws(CommandError) {
-        // The XDG specification has a relative path ignored.
+        // The XDG specification says to ignore a relative path.
         let folder = environment["XDG_CONFIG_HOME"].flatMap { $0.hasPrefix("/") ? $0 : nil }
         let path = (folder ?? (environment["HOME"] ?? "") + "/.config") + "/chronik/profiles.toml"
         let text: String

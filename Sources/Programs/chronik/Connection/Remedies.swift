@@ -3,10 +3,12 @@ import KafkaMessages
 import KafkaProtocol
 
 extension ClientError: CommandErrorConvertible {
-    /// For a cluster that has responded, so that the addresses are those it advertises.
+    /// The error for a cluster that has already responded, so its addresses are the advertised
+    /// ones.
     var commandError: CommandError { failure(remedy) }
 
-    /// Before the first response, the address or the protocol is more likely wrong than the broker.
+    /// The error before the first response, when a wrong address or protocol is likelier than a
+    /// failed broker.
     func atFirstContact(with settings: ClientSettings) -> CommandError {
         switch self {
         case .unreachable:
@@ -66,7 +68,7 @@ extension ErrorCode {
         }
     }
 
-    /// What an operator can do about it, where the name does not say.
+    /// What an operator can do about the error, if its name does not make that clear.
     var remedy: String? {
         switch self {
         case _ where isDenial: "log in as a user whose ACLs allow it; see `chronik acl list`"

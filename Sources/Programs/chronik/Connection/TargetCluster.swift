@@ -14,27 +14,27 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
     enum AdminPort: Equatable {
         case bound(HTTPURL)
         case disabled
-        /// Releases before 0.3.0 do not say.
+        /// Releases before 0.3.0 do not report their admin port.
         case unknown
     }
 
     /// Short, so that one broker that hangs does not hold up a command that has others.
     private static let surveyTimeout = Int64.seconds(3)
 
-    /// Of each broker that has responded.
+    /// The admin port of each broker that has responded.
     private(set) var adminPorts: [SocketAddress: AdminPort] = [:]
-    /// Where the brokers that have a schema registry have bound it.
+    /// The registry URL of each broker that has a schema registry.
     private(set) var registries: [SocketAddress: HTTPURL] = [:]
     private(set) var advertised: [SocketAddress] = []
     private var first: (source: String, fingerprint: ClusterFingerprint)?
 
-    /// Whether the brokers say that they are Chronik's, as they do from release 0.3.0 on.
+    /// Whether the brokers identify themselves as Chronik, as they do from release 0.3.0 on.
     var isChronik: Bool { adminPorts.values.contains { $0 != .unknown } }
 
-    /// Once a broker or an admin port has responded.
+    /// `nil` until a broker or an admin port has responded.
     var fingerprint: ClusterFingerprint? { first?.fingerprint }
 
-    /// Returns why `source` is of another cluster; `nil` if it is of this one.
+    /// Returns why `source` belongs to another cluster; `nil` if it belongs to this one.
     func conflict(with fingerprint: ClusterFingerprint, of source: String) -> String? {
         if let first, let difference = first.fingerprint.difference(of: fingerprint) {
             return "\(source) belongs to another cluster than \(first.source) (\(difference))"
@@ -76,9 +76,9 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
             url.map(AdminPort.bound) ?? (details == nil ? AdminPort.unknown : AdminPort.disabled)
     }
 
-    /// Connects to these brokers at once, and returns the errors of those that do not respond.
+    /// Connects to these brokers concurrently, and returns the errors of those that do not respond.
     ///
-    /// One of another cluster is thrown.
+    /// It throws if a broker belongs to another cluster.
     @discardableResult
     func survey(
         _ brokers: [SocketAddress],

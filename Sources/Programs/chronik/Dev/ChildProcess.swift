@@ -26,7 +26,8 @@ final class ChildProcess {
     private let pipeWriter: Int32
     private var lastState = State.running
 
-    /// Its output is appended to `log`; Ctrl-C does not reach it, since it has its own process group.
+    /// Starts the process and appends its output to `log`; it has its own process group, so Ctrl-C
+    /// does not reach it.
     init(_ words: [String], environment: [String: String], log: String) throws(CommandError) {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { throw Self.failure(words[0], errno) }
@@ -68,7 +69,7 @@ final class ChildProcess {
 
     deinit { close(pipeWriter) }
 
-    /// Does not wait.
+    /// The current state, read without waiting.
     var state: State {
         var status: Int32 = 0
         if lastState == .running && waitpid(id, &status, WNOHANG) == id {
@@ -78,7 +79,7 @@ final class ChildProcess {
         return lastState
     }
 
-    /// Only while it runs: afterwards its id may be another process's.
+    /// Signals the process only while it runs: afterwards its id may be another process's.
     func signal(_ number: Int32) {
         if state == .running { kill(id, number) }
     }

@@ -22,9 +22,10 @@ final class DevCluster {
     private let nodes: [DevNode]
     private let directory: DevDirectory
     private let context: CommandContext
-    /// Those that were started and have not been seen to end.
+    /// The nodes that were started and have not been seen to end.
     private var running: [(node: DevNode, process: ChildProcess)] = []
-    /// Those that ended after they were ready, with when `--restart` starts them again.
+    /// The nodes that ended after they were ready, with the time at which `--restart` starts them
+    /// again.
     private var stopped: [(node: DevNode, restartTime: Int64?)] = []
 
     init(_ nodes: [DevNode], in directory: DevDirectory, _ context: CommandContext) {
@@ -56,7 +57,7 @@ final class DevCluster {
     }
 
     private func launch(_ node: DevNode) throws(CommandError) -> ChildProcess {
-        // The server would take the variables of a production node for its settings.
+        // Otherwise the server would read the variables of a production node as its settings.
         let environment = context.environment.filter {
             !$0.key.hasPrefix("CHRONIK_") && $0.key != "NOTIFY_SOCKET"
         }
@@ -98,7 +99,7 @@ final class DevCluster {
             }
             for (node, process) in before where !running.contains(where: { $0.process === process })
             {
-                // One that failed by itself would only fail again.
+                // A node that failed by itself would only fail again.
                 let hasFailed = if case .exited(1...) = process.state { true } else { false }
                 stopped.append((node, hasFailed ? nil : due))
             }
@@ -115,7 +116,7 @@ final class DevCluster {
         }
     }
 
-    /// Does not wait; a job in the background must not read, or it would be stopped.
+    /// Reads a line without waiting; a background job must not read, or it would be stopped.
     private static func takeTypedLine() -> Bool {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         guard tcgetpgrp(STDIN_FILENO) == getpgrp(), poll(&input, 1, 0) == 1 else { return false }
@@ -123,7 +124,7 @@ final class DevCluster {
         return read(STDIN_FILENO, &line, 4_096) > 0
     }
 
-    /// Returns what went wrong, once all have ended.
+    /// Stops all nodes, and returns their failures once all have ended.
     func stop() async -> [String] {
         for (_, process) in running { process.signal(SIGTERM) }
         let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
@@ -176,7 +177,7 @@ final class DevCluster {
         ] + common
     }
 
-    /// The one beside this program, else the one on the `PATH`.
+    /// The server beside this program, or else the one on the `PATH`.
     private var server: String {
         let name = "chronik-server"
         guard let own = realpath("/proc/self/exe", nil) else { return name }

@@ -95,7 +95,8 @@ enum DevCommand: Command {
         guard errors.isEmpty else { throw CommandError(errors.joined(separator: "; ")) }
     }
 
-    /// A port that nobody asked for must not keep a second cluster from starting.
+    /// Picks the registry's ports; a busy default port must not keep a second cluster from
+    /// starting.
     private static func registryAddresses(
         count: Int,
         besides taken: [SocketAddress],
@@ -117,7 +118,8 @@ enum DevCommand: Command {
         return free.map(\.address)
     }
 
-    /// One per node, each checked to be free: another broker there would pass for ours.
+    /// One address per node, each checked to be free: another broker there would be mistaken for
+    /// ours.
     private static func addresses(
         _ option: Option<[UInt16]>,
         from standard: UInt16,

@@ -10,7 +10,7 @@ struct DevDirectory {
     let isTemporary: Bool
     private let files: FileSystem
 
-    /// A temporary directory if none is given.
+    /// Uses a temporary directory if none is given.
     init(given: String?, nodes: Int, _ context: CommandContext) throws {
         files = context.platform.files
         isTemporary = given == nil

@@ -33,14 +33,15 @@ enum ClockCheck {
                 )
                 continue
             }
-            // It was read between the two moments here, and cut off to the second.
+            // The node read its clock between the two readings here, and truncated it to the
+            // second.
             let (least, most) = (time - platform.clock.wallMilliseconds, time + 1_000 - before)
             offsets.append((url.host, least > 0 ? least : min(0, most)))
         }
         return findings + (offsets.isEmpty ? [] : [compare(offsets)])
     }
 
-    /// The offsets are from this machine's clock.
+    /// The offsets are relative to this machine's clock.
     static func compare(_ offsets: [(host: String, milliseconds: Int64)]) -> Finding {
         let clocks = ([(host: "this machine", milliseconds: 0)] + offsets).sorted {
             $0.milliseconds < $1.milliseconds

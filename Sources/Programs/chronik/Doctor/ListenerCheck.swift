@@ -39,7 +39,7 @@ struct ListenerCheck {
         return (findings, cluster)
     }
 
-    /// The listener that the bootstrap addresses lead to, on every broker.
+    /// Checks, on every broker, the listener that the bootstrap addresses lead to.
     func checkBrokers(of cluster: MetadataResponse) async -> [Finding] {
         var findings: [Finding] = []
         for (id, address) in cluster.addresses {
@@ -58,7 +58,7 @@ struct ListenerCheck {
         return findings
     }
 
-    /// The other listeners of the members; they may be meant for other networks and other users.
+    /// Checks the members' other listeners, which may be meant for other networks and other users.
     func checkOthers(
         in members: AdminDocument,
         of cluster: MetadataResponse
@@ -107,7 +107,8 @@ struct ListenerCheck {
         }
     }
 
-    /// A loopback address that is advertised to a client that came by another one.
+    /// A finding if a loopback address is advertised to a client that connected through another
+    /// address.
     static func unusable(
         _ address: SocketAddress,
         _ check: String,

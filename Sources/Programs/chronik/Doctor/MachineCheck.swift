@@ -98,7 +98,7 @@ enum MachineCheck {
         var generator = platform.makeGenerator()
         let path = "\(directory)/.doctor-\(String(generator.next(), radix: 16))"
         let file = try platform.files.open(path, .create)
-        // Without a name from here on, so that an interruption leaves nothing among a node's files.
+        // Unlinked at once, so that an interruption leaves nothing among a node's files.
         try platform.files.remove(path)
         let block = [UInt8](repeating: 1, count: FileSystem.directAlignment)
         var times: [Int64] = []

@@ -87,7 +87,7 @@ enum GroupDeleteOffsets: Command {
         )
     }
 
-    /// A share group may have state in a partition whose start is not known.
+    /// The group's offsets; a share group may have state in a partition whose start is not known.
     private static func offsets(
         of group: GroupInfo,
         with client: BatchClient
@@ -100,7 +100,8 @@ enum GroupDeleteOffsets: Command {
         return try found[group.id]?.get().mapValues(\.start) ?? [:]
     }
 
-    /// A broker would report success for an offset that does not exist, as after a typo.
+    /// Selects among the known partitions, because a broker would report success for an offset that
+    /// does not exist, as after a typo.
     private static func choose(
         _ selection: PartitionSelection,
         among known: some Collection<TopicPartition>,

@@ -4,7 +4,7 @@ import KafkaProtocol
 import Platform
 
 extension GroupProgress {
-    /// What `describe` prints: the same first fields for every group, then those of its kind.
+    /// The output of `describe`: the same first fields for every group, then those of its kind.
     func details(coordinator: Int32?, warnings: [String]) -> Details {
         var details = Details([
             "group": .name(group.id), "protocol": .text(group.protocolName),
@@ -51,7 +51,8 @@ extension GroupProgress {
         )
     }
 
-    /// The figures of the admin port, each over one partition or all; `nil` if that of one is unknown.
+    /// The admin port's figures, each for one partition or all; `nil` if a partition's figure is
+    /// unknown.
     private static var shareFigures: [(name: String, value: ([ShareFigures]) -> Cell?)] {
         func sum(_ figure: @escaping (ShareFigures) -> Int64?) -> ([ShareFigures]) -> Cell? {
             { $0.map(figure).total.map { .integer($0) } }

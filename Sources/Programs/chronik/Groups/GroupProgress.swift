@@ -5,7 +5,7 @@ import KafkaProtocol
 import Platform
 
 extension GroupInfo {
-    /// As ListGroups names the type.
+    /// The group's type, as ListGroups names it.
     var protocolName: String {
         switch kind {
         case .classic: "classic"
@@ -36,7 +36,7 @@ extension GroupInfo {
 struct GroupProgress {
     struct Position {
         let partition: TopicPartition
-        /// Of a share group, its start offset.
+        /// For a share group, its start offset.
         let committed: Int64?
         let end: Int64?
         let owner: GroupInfo.Member?
@@ -76,7 +76,7 @@ struct GroupProgress {
         }
     }
 
-    /// The members of a share group have their partitions in common, so none has an owner.
+    /// The members of a share group share their partitions, so no partition has an owner.
     init(_ group: GroupInfo, shares: ShareGroupQueries.Partitions, ends: GroupQueries.Offsets) {
         self.group = group
         positions = Set(shares.keys).union(group.members.flatMap(\.partitions)).sorted().map {
@@ -91,7 +91,8 @@ struct GroupProgress {
         }
     }
 
-    /// Over the partitions with an offset; `nil` without any, or if the lag of one is unknown.
+    /// The sum over the partitions with an offset; `nil` without any, or if the lag of one is
+    /// unknown.
     var lag: Int64? {
         let lags = positions.filter { $0.committed != nil || $0.share?.hasFailed == true }.map(
             \.lag

@@ -17,14 +17,15 @@ struct GroupQueries {
 
     let client: BatchClient
 
-    /// The ids of all groups, sorted; a broker that does not list its own is reported.
+    /// The ids of all groups, sorted; a broker that fails to list its groups is reported.
     func ids() async -> [String] {
         let responses = await client.askEveryBroker(ListGroupsRequest()) { $0.errorCode }
         let groups = responses.flatMap { client.failures.value(of: $0)?.groups ?? [] }
         return groups.map(\.groupId).distinct.sorted()
     }
 
-    /// Each kind has its own request, which is sent for the groups that no earlier one has found.
+    /// Describes groups with one request per kind, each for the groups that no earlier request has
+    /// found.
     func describe(_ ids: [String]) async throws(ClientError) -> Descriptions {
         var all: Descriptions = [:]
         var rest: [String] { ids.filter { all[$0].map(Self.isOfAnotherKind) ?? true } }
@@ -79,7 +80,7 @@ struct GroupQueries {
             return request
         } entries: { response, _ in
             response.groups.map {
-                // Before version 6 an unknown group is only called dead.
+                // Before version 6, an unknown group has no error, only the state Dead.
                 let isUnknown = $0.errorCode == 0 && $0.groupState == "Dead"
                 let code = isUnknown ? ErrorCode.groupIdNotFound.rawValue : $0.errorCode
                 let group = GroupInfo($0, decode: GroupInfo.assignment)
@@ -202,9 +203,9 @@ struct GroupQueries {
                 partitions += found.keys + group.members.flatMap(\.partitions)
             }
         }
-        // The ends come last, so that no commit is ahead of them.
+        // The end offsets are read last, so that no commit is ahead of them.
         let ends = try await TopicQueries(client: client).offsets(.latest, of: partitions.distinct)
-        // A partition without an end has been reported, and would take its timeout again.
+        // A partition without an end offset is already reported, and would only time out again.
         let read = offsets.values.flatMap(\.keys).filter { ends[$0] != nil }.distinct.sorted()
         let starts = try await TopicQueries(client: client).offsets(.earliest, of: read)
         return groups.compactMap { group in

@@ -101,7 +101,8 @@ enum GroupRequeue: Command {
         }
         let counts = letter.source.map { [$0.topic: 1] } ?? [:]
         try await carryOut(counts, unusable: 0, from: partition.topic, requeue, client) {
-            // Read again, since another run may have moved it while the plan was shown.
+            // The progress is read again, since another run may have moved it while the plan was
+            // shown.
             try await requeue.run(letter, in: requeue.progress(in: [partition])[0])
         }
     }

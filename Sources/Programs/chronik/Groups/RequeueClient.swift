@@ -52,7 +52,7 @@ final class RequeueClient: RequeueTransport {
     func partitionCount(of topic: String) async throws -> Int32? {
         if let producer = producers[topic] { return producer.partitionCount }
         do {
-            // Asked first, because the producer would have a missing topic created.
+            // Checked first, because the producer would auto-create a missing topic.
             guard try await !client.cluster.metadata(of: [topic]).topic(topic).isInternal else {
                 throw CommandError("topic \(topic) holds the brokers' own state")
             }

@@ -7,10 +7,10 @@ import Platform
 struct ShareFigures {
     /// The leader gave an error in place of the figures.
     var hasFailed = false
-    /// Every record before it is settled.
+    /// Every record before this offset is settled.
     var start: Int64?
     var backlog: Int64?
-    // Kafka's protocol has none of the rest.
+    // Kafka's protocol has none of the following figures.
     var inFlight: Int64?
     var waiting: Int64?
     var redeliveries: Int64?

@@ -26,50 +26,51 @@ struct Differences: Printable {
     )
 
     private(set) var all: [Entry]
-    /// False if the response had no comparison, as those of release 0.3.0.
+    /// False if the response had no comparison, like the responses of release 0.3.0.
     let isCompared: Bool
-    /// For a failover, and after a promotion: there is nothing that they could stop.
+    /// Set for a failover and after a promotion, when the differences cannot stop anything.
     var areOnlyListed = false
     /// The ids that the operator has accepted.
     private var accepted: Set<String> = []
 
-    /// From any response of the admin API that has `differences`.
+    /// Reads any response of the admin API that has `differences`.
     init(in response: JSONValue, accepting ids: [String] = []) {
         accepted = Set(ids)
         let listed = response["differences"]?.arrayValue
         (all, isCompared) = ((listed ?? []).map(Entry.init), listed != nil)
     }
 
-    /// With what the link's login does not see, and the ids of `--accept`.
+    /// Also adds the state that is hidden from the link's login, and the ids of `--accept`.
     init(in response: JSONValue, with hidden: HiddenState?, _ context: CommandContext) async throws
     {
         self.init(in: response, accepting: context.arguments.all(Self.accept))
         add(try await hidden?.differences(from: response) ?? [])
     }
 
-    /// Adds what only the command can find.
+    /// Adds differences that only the command can find.
     mutating func add(_ differences: [Difference]) {
         all += differences.map { Entry(json: $0.json) }
     }
 
-    /// Those that stop a planned cut-over now.
+    /// The differences that stop a planned cut-over now.
     var stopping: [Entry] { all.filter { $0.stops && !isAccepted($0) } }
 
-    /// Those that stop a planned cut-over, and that waiting does not end.
+    /// The differences that stop a planned cut-over, and that waiting does not resolve.
     var obstacles: [Entry] { all.filter(isObstacle) }
 
     func isObstacle(_ entry: Entry) -> Bool {
         entry.stops && entry.resolution != .waiting && !isAccepted(entry)
     }
 
-    /// Those that are left once the link has caught up.
+    /// The differences that remain once the link has caught up.
     var lasting: Differences {
         var copy = self
         copy.all.removeAll { $0.resolution == .waiting }
         return copy
     }
 
-    /// Leaves out what concerns other topics, which a node adds if these are the link's last mirrors.
+    /// Removes the differences of other topics, which a node adds if the selected ones are the
+    /// link's last mirrors.
     mutating func restrict(toTopics filter: NameFilter) {
         all.removeAll { entry in
             let topic = String(entry.name.prefix { $0 != "/" })
@@ -78,7 +79,7 @@ struct Differences: Printable {
         }
     }
 
-    /// Leaves out that these topics are paused, which says nothing about their records.
+    /// Removes the entries for these topics being paused, which says nothing about their records.
     mutating func passPauses(of topics: Set<String>) {
         all.removeAll {
             $0.kind == .records && $0.resolution == .failover && topics.contains($0.name)
@@ -104,7 +105,7 @@ struct Differences: Printable {
         )
     }
 
-    /// A group or a principal may have any name.
+    /// Quotes text for a shell, since a group or a principal may have any name.
     private static func shellWord(_ text: String) -> String {
         let isPlain = text.allSatisfy {
             $0.isASCII && ($0.isLetter || $0.isNumber || "._-:/@=,+".contains($0))
@@ -112,7 +113,7 @@ struct Differences: Printable {
         return isPlain ? text : "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
 
-    /// Says so if nothing was compared, and names accepted ids that are probably misspelt.
+    /// Warns if nothing was compared, and of accepted ids that are probably misspelt.
     func warn(_ output: Output) {
         guard isCompared else {
             return output.warn(
@@ -125,7 +126,7 @@ struct Differences: Printable {
         }
     }
 
-    /// Shows the differences with the plan, and asks.
+    /// Shows the differences with the plan, and asks for confirmation.
     func confirm(_ plan: Plan, _ context: CommandContext) async throws -> Bool {
         guard !context.arguments[Plan.dryRun] else {
             context.output.print(below(plan))
@@ -135,7 +136,7 @@ struct Differences: Printable {
         return try await plan.confirm(context)
     }
 
-    /// The result of a command that refuses; a dry run has its plan all the same.
+    /// Prints the result of a command that refuses; a dry run still shows its plan.
     func print(refusing plan: Plan?, _ context: CommandContext) {
         if let plan, context.arguments[Plan.dryRun] { return context.output.print(below(plan)) }
         context.output.print(below(Details([:])))
@@ -152,7 +153,7 @@ struct Differences: Printable {
 
     var json: JSONValue { isCompared || !all.isEmpty ? .array(all.map(\.json)) : .null }
 
-    /// Those that stop come first, and each remedy is on a line of its own.
+    /// The differences that stop a cut-over come first, and each remedy is on a line of its own.
     var text: String {
         guard !all.isEmpty else { return "" }
         let lines = (all.filter(\.stops) + all.filter { !$0.stops }).flatMap { entry in

@@ -4,10 +4,12 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Finds the topics and groups that the operator's login sees on the source, and the link's does not.
+/// Finds the topics and groups that the operator's login sees on the source, and the link's does
+/// not.
 ///
-/// A broker leaves them out of its lists without an error, so no node can notice. Make this before
-/// the node's comparison: what is created between the two listings is then not taken for hidden.
+/// A broker leaves them out of its lists without an error, so no node can notice. Create this
+/// before the node's comparison, so that anything created between the two listings is not mistaken
+/// for hidden.
 struct HiddenState {
     private let source: BatchClient
     private let topics: Set<String>

@@ -75,7 +75,7 @@ enum LinkOptions {
         )
     }
 
-    /// Those that the command line gives, for the admin API.
+    /// The options that the command line gives, as fields for the admin API.
     static func fields(_ arguments: ParsedArguments) -> JSONFields {
         func list(_ option: Option<[String]>) -> JSONValue? {
             arguments.contains(option) ? .strings(arguments.all(option).flatMap(\.self)) : nil
@@ -138,7 +138,7 @@ enum LinkCreate: Command {
             ["link": .text(client.name), "source_cluster_id": .text(source)],
             tables: ["topics": table]
         )
-        // The link exists, so a comparison that fails is left to its status.
+        // The link already exists, so a failed comparison is ignored here and shows in its status.
         let compared = (try? await client.post("compare").json) ?? .null
         context.output.print(Differences(in: compared).lasting.below(details))
         if topics.isEmpty {

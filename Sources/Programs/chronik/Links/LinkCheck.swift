@@ -80,7 +80,7 @@ enum LinkCheck: Command {
     }
 }
 
-/// Reads what needs more rights on the source than a link has: sizes and transactional ids.
+/// Reads sizes and transactional ids, which need more rights on the source than a link has.
 private struct SourceSurvey {
     let source: BatchClient
     let here: BatchClient

@@ -24,7 +24,7 @@ enum LinkCommands {
 
 /// The admin API of the link that the command line names.
 struct LinkClient {
-    /// Checked here, because it becomes part of a path.
+    /// The link's name, which is checked here because it becomes part of a path.
     static let name = Positional(
         ValueKind<String>(
             "NAME",
@@ -44,7 +44,7 @@ struct LinkClient {
     let name: String
     let admin: AdminClient
     let context: CommandContext
-    /// Those of `--topic`; empty for all topics.
+    /// The patterns of `--topic`; empty for all topics.
     let patterns: [String]
 
     init(_ context: CommandContext, name: String? = nil) throws {
@@ -77,11 +77,11 @@ struct LinkClient {
                 selection + (isBack ? [("direction", .string("back"))] : [])
             ).json
         } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
-            // The link or a topic may be what was not found.
+            // The 404 may be about the link or a topic, rather than the route.
             guard try await !read().hasComparison else { throw refusal }
             return .null
         } catch let refusal as AdminClient.Refusal where refusal.status == 502 {
-            // The way back uses the operator's login, and must stay open without the link's.
+            // Failing back uses the operator's login, and must work without the link's.
             let unknown = Difference(
                 .link,
                 Difference.wholeKind,
@@ -97,7 +97,7 @@ struct LinkClient {
     /// The field that limits a request to the topics of `--topic`.
     var selection: JSONFields { patterns.isEmpty ? [] : [("topics", .strings(patterns))] }
 
-    /// For a command that must not miss a topic, as it would those that the user may not describe.
+    /// Reads the link, and fails if the user may not describe all of its topics.
     func readWhole() async throws -> LinkView {
         let link = try await read()
         let hidden = link.json["hidden_topics"]?.integerValue ?? 0

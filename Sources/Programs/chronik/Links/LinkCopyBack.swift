@@ -67,7 +67,7 @@ enum LinkCopyBack: Command {
         }
         try await PartitionTail.requireUnchanged(tails, in: here.cluster)
         let (moved, kept) = try await positions.carry(translations, to: source)
-        // Those of the plan were from before the copy.
+        // Compares again, since the plan's differences are from before the copy.
         if differences.isCompared, let left = try? await client.compare(isBack: true) {
             differences = try await Differences(in: left, with: nil, context)
             differences.add(schemas ?? [])
@@ -79,7 +79,8 @@ enum LinkCopyBack: Command {
         try source.failures.check()
     }
 
-    /// A Chronik source's registry lets no client write its topic; `nil` for any other source.
+    /// Leaves out the topic of a Chronik source's registry, which no client may write; `nil` for
+    /// any other source.
     private static func leaveOutRegistry(
         _ tails: inout [PartitionTail],
         at source: ClusterClient

@@ -23,7 +23,7 @@ enum LinkSource {
         context.arguments[config] ?? context.arguments[profile] != nil
     }
 
-    /// With `prefersConfigured`, brokers in the file or the profile win over `bootstrap`.
+    /// With `prefersConfigured`, brokers in the file or the profile override `bootstrap`.
     static func connect(
         to bootstrap: [String],
         prefersConfigured: Bool = false,

@@ -105,7 +105,7 @@ enum LinkStatus: Command {
 }
 
 extension Cell {
-    /// In words where it is not known, since a dash would pass for none.
+    /// Shows an unknown lag as a word, since a dash would look like no lag.
     fileprivate static func lag(_ offsets: Int64?) -> Cell {
         offsets == nil ? Cell(text: "unknown", json: .null) : .integer(offsets)
     }

@@ -40,7 +40,7 @@ enum LinkSwitch: Command {
         let topics = try await promotion.carryOut()
         try await reverse.establish(for: topics)
         try await WriteFence(source).lift(from: topics.map(\.name))
-        // Only now: until here, a repeated run needs the link's promotion offsets.
+        // Deleted last, because until here a repeated run needs the link's promotion offsets.
         try await client.post("delete")
         promotion.printReport(of: topics)
         context.output.note(

@@ -130,7 +130,7 @@ enum LinkVerify: Command {
         let ids = topic.partitions.map(\.id)
         let sourceCount = try await source.metadata(of: [topic.name]).topic(topic.name).partitions
             .count
-        // This cluster first: the source's offsets are then at least as high.
+        // This cluster is read first, so that the source's offsets are at least as high.
         let ours = try await LogExtent.all(of: ids, in: here)
         let theirs = try await LogExtent.all(of: Array(ids.prefix(sourceCount)), in: source)
         var (outcome, checks) = (Outcome(), [Check]())

@@ -16,7 +16,8 @@ struct LinkView {
 
         var partitionCount: Int64? { document.json["partition_count"]?.integerValue }
 
-        /// Of a promoted topic, those that it had then; the list of all links has none.
+        /// For a promoted topic, the partitions that it had at promotion; the list of all links has
+        /// none.
         var partitions: [Partition] {
             (document.json["partitions"]?.arrayValue ?? []).enumerated().map { index, json in
                 Partition(
@@ -64,7 +65,7 @@ struct LinkView {
     }
 
     var lag: Int64? { json["lag"]?.integerValue }
-    /// When topics and committed offsets last followed; `nil` until the first ones have.
+    /// When topics and committed offsets were last synchronized; `nil` until the first time.
     var lastSync: Int64? { json["followed_ms"]?.integerValue }
     var failed: [Topic] { topics.filter { $0.state == "failed" } }
     var hasStartTime: Bool { json["start_time_ms"]?.integerValue != nil }

@@ -4,10 +4,10 @@ import Compression
 import KafkaClient
 import KafkaProtocol
 
-/// The records of a partition since its promotion, on their way back to the source.
+/// The records of a partition since its promotion, which are copied back to the source.
 ///
-/// The source assigns offsets itself, so they differ from the first marker, aborted record or gap on.
-/// What the source has beyond the promotion offset must be the beginning of this tail, as after an
+/// The source assigns offsets itself, so they differ from the first marker, aborted record or gap
+/// on. The source's records beyond the promotion offset must be a prefix of this tail, as after an
 /// interrupted copy; so no state is kept between runs.
 struct PartitionTail {
     struct Copy {
@@ -126,7 +126,8 @@ struct PartitionTail {
         return false
     }
 
-    /// Such as the gap in schema ids after a failover, which a source that has lost nothing does not need.
+    /// Whether a record is a no-op, such as the gap in schema ids after a failover, which a source
+    /// that has lost nothing does not need.
     private func isRegistryNoOp(_ message: TopicProducer.Message) -> Bool {
         id.topic == SchemasTopic.name
             && message.key?.array.starts(with: #"{"keytype":"NOOP""#.utf8) == true
@@ -151,7 +152,7 @@ struct PartitionTail {
 /// Translates committed offsets while the records pass in order.
 struct PositionTranslation {
     private var translated: [Int64: Int64] = [:]
-    /// The lowest is the last.
+    /// In descending order.
     private var waiting: [Int64]
 
     init(_ positions: [Int64], sameUpTo offset: Int64) {

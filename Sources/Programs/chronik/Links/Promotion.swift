@@ -17,17 +17,17 @@ final class Promotion {
         case forced = "failover"
     }
 
-    /// What `switch` adds to the plan.
+    /// The step that `switch` adds to the plan.
     struct Sequel {
         let summary: String
         /// The steps, if no topic is left to promote.
         let steps: Table
     }
 
-    /// How far the request that begins the promotion has come.
+    /// The state of the request that begins the promotion.
     private enum Request {
         case notAccepted
-        /// It had no response, so a node may still act on it.
+        /// The request got no response, so a node may still act on it.
         case inDoubt
         case accepted
     }
@@ -37,7 +37,7 @@ final class Promotion {
         "Once the mirrors have caught up, deny writing to the source's topics; super users pass."
     )
     static let wait = Option<Int>("--wait", .duration(), "Wait this long for each step [5m].")
-    /// A promotion that takes longer is examined, this often, for an obstacle.
+    /// The interval at which a promotion that is still running is checked for an obstacle.
     private static let reviewMilliseconds = 2_000
 
     let link: LinkView
@@ -172,7 +172,7 @@ final class Promotion {
         return added.sorted()
     }
 
-    /// Waits for all that can happen while the source's writers still run.
+    /// Waits for the link to catch up as far as it can while the source's writers still run.
     private func catchUp(with source: ClusterClient) async throws {
         let rest: [String] = try await context.poll(milliseconds: milliseconds) {
             let review = try await review()
@@ -196,9 +196,10 @@ final class Promotion {
         }
     }
 
-    /// Empty if the mirrors reach the source's present ends within a second.
+    /// Empty if the mirrors reach the source's current ends within a second.
     ///
-    /// The lag in the status would not do: it is only as new as the last fetch of a throttled link.
+    /// The lag in the status is not enough: it is only as recent as the last fetch of a throttled
+    /// link.
     private func lagAfterASecond(behind source: ClusterClient) async throws -> [String] {
         let names = Set(pending)
         let partitions = try await source.metadata(of: nil).topics.compactMap(TopicInfo.init)
@@ -214,7 +215,8 @@ final class Promotion {
         }
     }
 
-    /// Behind a fence, the last writes may have the first requests refused.
+    /// Begins the promotion; behind a fence it retries, since the last writes may cause refusals at
+    /// first.
     private func begin() async throws -> AdminDocument {
         var fields = fields
         if link.hasComparison, kind == .planned {
@@ -251,7 +253,8 @@ final class Promotion {
             let done = Int64(topics.count(where: \.isPromoted))
             let label = "\(done) of \(counted(selected.count, "topic")) promoted"
             context.output.progress(label, done: done, of: Int64(selected.count))
-            // A failed topic or a `resume` ends it too, but a node may not have replayed its start yet.
+            // A failed topic or a `resume` also ends the promotion, but a node may not have
+            // replayed its start yet.
             let isRunning = topics.contains(where: \.isPromoting)
             hasBegun =
                 hasBegun || isRunning
@@ -269,10 +272,10 @@ final class Promotion {
         )
     }
 
-    /// Polls; behind a fence, it fails early for an obstacle that waiting cannot end.
+    /// Polls; behind a fence, it fails early for an obstacle that waiting cannot resolve.
     ///
-    /// Below feature level 4 the cluster does not cancel for one.
-    /// The obstacle must be found twice, since a source that fails to respond once is one too.
+    /// Below feature level 4 the cluster does not cancel for an obstacle. The obstacle must be
+    /// found twice, since a single missed response of the source also counts as one.
     private func wait<Value>(
         for milliseconds: Int,
         _ read: () async throws -> Value,
@@ -315,7 +318,7 @@ final class Promotion {
 
     // MARK: Giving up
 
-    /// Returns the topics if the promotion has been quicker than its cancellation, and throws otherwise.
+    /// Returns the topics if the promotion completed before its cancellation, and throws otherwise.
     private func giveUp(because error: CommandError) async throws -> [LinkView.Topic] {
         let cancel = "chronik link resume \(link.name)" + (fence == nil ? "" : " --allow-writers")
         func failure(_ outcome: String?, remedy: String? = nil) -> CommandError {
@@ -356,15 +359,16 @@ final class Promotion {
         )
     }
 
-    /// Returns the topics as they are now, which a status alone may not show yet.
+    /// Cancels the promotion, and returns the topics' current states, which a status alone may not
+    /// show yet.
     private func cancelPromotion() async throws -> [LinkView.Topic] {
         let known = topics(in: try await client.read())
-        // Such a topic has ended the promotion of all, and `resume` would retry it.
+        // A failed or paused topic has ended the promotion of all, and `resume` would retry it.
         let isOver =
             !known.contains(where: \.isPromoting)
             && known.contains { ["failed", "paused"].contains($0.state) }
         guard !isOver else { return known }
-        // Without patterns it would resume a paused link too.
+        // Without patterns, `resume` would also resume a paused link.
         let patterns = client.patterns.isEmpty ? ["*"] : client.patterns
         do {
             let resumed = try await client.post("resume", [("topics", .strings(patterns))])
@@ -383,7 +387,7 @@ final class Promotion {
         context.output.print(left.added(to: Self.report(of: topics)))
     }
 
-    /// A writer that no fence has stopped may have reached the source during the last step.
+    /// Fails if an unfenced writer has reached the source during the last step.
     func requireNothingLost(in topics: [LinkView.Topic]) throws {
         let promotedNow = Set(pending)
         let names = topics.filter {
@@ -439,6 +443,6 @@ extension LinkView {
 extension LinkView.Topic {
     var isPromoting: Bool { state == "promoting" }
 
-    /// Once a promotion may complete, the source must stay closed.
+    /// Whether the source may be reopened; once a promotion may complete, it must stay closed.
     var isLeftToSource: Bool { !isPromoted && !isPromoting }
 }

@@ -1,20 +1,22 @@
 import ClusterMetadata
 import Platform
 
-/// What the dry run of a promotion has found, sorted by what ends it.
+/// The findings of a promotion's dry run, sorted by what resolves them.
 struct PromotionReview {
-    /// Running clients keep these apart, so the link catches up with them only behind the fence.
+    /// Running clients keep changing these kinds, so the link catches up with them only behind the
+    /// fence.
     private static let kindsInUse: [StateKind?] = [
         .records, .producers, .positions, .deliveryState, .schemas,
     ]
-    /// Release 0.3.0 has only sentences: those of obstacles that the fence ends, and that time does.
+    /// Release 0.3.0 has only sentences: these phrases mark obstacles that the fence resolves, and
+    /// that time does.
     private static let oldEndedByFence = ["is still written to", "has an open transaction"]
     private static let oldEndedByTime = ["is not mirrored yet", "partitions on the source"]
 
     let differences: Differences
     let obstacles: [String]
     let warnings: [String]
-    /// Those that it would promote.
+    /// The topics that would be promoted.
     let topics: [String]
     let steps: Table
 
@@ -52,7 +54,7 @@ struct PromotionReview {
         )
     }
 
-    /// What the link can catch up with before the writers are stopped.
+    /// The differences that the link can catch up with before the writers are stopped.
     var preconditions: [String] {
         guard differences.isCompared else {
             return obstacles.filter { Self.isAny(of: Self.oldEndedByTime, in: $0) }

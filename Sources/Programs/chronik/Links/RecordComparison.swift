@@ -5,7 +5,7 @@ import KafkaProtocol
 ///
 /// The two clusters compact on their own, so in a compacted topic a record may be on one side only.
 struct RecordComparison {
-    /// Beyond it, a compacted topic's missing records are counted without being checked.
+    /// Beyond this number, a compacted topic's missing records are counted without being checked.
     private static let maxMissingKeys = 1 << 20
 
     private(set) var equal: Int64 = 0
@@ -37,7 +37,8 @@ struct RecordComparison {
         }
     }
 
-    /// Call it if this cluster has no later record, for which it may have compacted one away.
+    /// Requires each key's last value; call it only if no later record here may have compacted one
+    /// away.
     mutating func requireLatestValues() {
         guard difference == nil, let offset = missing.values.min() else { return }
         difference = "offset \(offset), the last of its key, is only on the source"

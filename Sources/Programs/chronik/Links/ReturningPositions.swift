@@ -7,11 +7,11 @@ import Platform
 /// A group's position in a promoted partition, and whether `copy-back` gives it to the source.
 struct ReturningPosition {
     enum Origin: Equatable {
-        /// The link has copied it, so the source's is the same or newer.
+        /// The link has copied the position, so the source's is the same or newer.
         case imported
-        /// Since the promotion.
+        /// The position was set here since the promotion.
         case setHere(time: Int64)
-        /// A start offset has no time, and release 0.3.0 does not give that of a commit.
+        /// A start offset has no time, and release 0.3.0 does not report the time of a commit.
         case unknown
     }
 

@@ -8,12 +8,13 @@ import Platform
 
 /// The link by which `switch` makes the old primary the standby.
 ///
-/// Making one changes nothing, and fails for whatever would keep that link from working.
+/// The initializer changes nothing, and fails for anything that would keep that link from working.
 struct ReverseLink {
     /// Keeps a request below the admin port's limit for a body.
     private static let requestBytes = 128 << 10
 
-    /// By topic, the offsets that the source has beyond the promotion, as after a failover.
+    /// Per topic, the number of offsets that the source has beyond the promotion, as after a
+    /// failover.
     private(set) var surplus: [String: Int64] = [:]
     private let client: LinkClient
     private let source: BatchClient
@@ -69,7 +70,8 @@ struct ReverseLink {
         }
     }
 
-    /// It has the link's name and options, but for those of a first copy from a foreign source.
+    /// The reverse link has the link's name and options, except those for a first copy from a
+    /// foreign source.
     private static func fields(
         reversing link: LinkView,
         _ context: CommandContext
@@ -99,7 +101,8 @@ struct ReverseLink {
         return fields
     }
 
-    /// A node of the source logs in here, as the link will; returns the fields that it takes.
+    /// Has a node of the source log in here, as the link will; returns the fields that the node
+    /// accepts.
     private func rehearse(
         _ fields: JSONFields,
         for link: LinkView,

@@ -33,7 +33,10 @@ struct WriteFence {
         )
     }
 
-    /// A topic that has the denial already is left as it is: a mark would make an operator's ours.
+    /// Denies writes to the topics.
+    ///
+    /// A topic that already has the denial is left alone: a mark would make an operator's denial
+    /// look like ours.
     func raise(on topics: [String]) async throws {
         let present = Set(try await existing() ?? [])
         let missing = topics.map(FenceAcls.init).filter { !present.contains($0.denial) }
@@ -52,7 +55,8 @@ struct WriteFence {
         }
     }
 
-    /// Returns once no broker has the fence any more, with the topics that an operator's denial closes.
+    /// Lifts the fence on every broker, and returns the topics that an operator's denial still
+    /// closes.
     @discardableResult
     func lift(from topics: [String]) async throws -> [String] {
         let acls: [AclBinding]
@@ -66,9 +70,10 @@ struct WriteFence {
             return []
         }
         let (ours, fences) = (FenceAcls.among(acls), topics.map(FenceAcls.init))
-        // Its own report, since the client's may hold the failure for which the fence is lifted.
+        // A separate failure report, since the client's may hold the failure for which the fence is
+        // lifted.
         let client = BatchClient(source.context, source.cluster)
-        // The marks go last: without one, a denial would pass for an operator's.
+        // The marks are deleted last: without its mark, a denial would look like an operator's.
         for part in [fences.map(\.denial), fences.map(\.mark)] {
             _ = try await AclRevoke.delete(part.filter(ours.contains), with: client)
             try client.failures.check()
@@ -93,7 +98,8 @@ struct WriteFence {
         )
     }
 
-    /// Release 0.3.0 copies the marks, with which an operator's later denial would pass for a fence.
+    /// Deletes the marks that release 0.3.0 copies, which would make an operator's later denial
+    /// look like a fence.
     static func deleteCopiedMarks(of topics: [String], _ context: CommandContext) async {
         do {
             let here = BatchClient(context, try await context.connect())

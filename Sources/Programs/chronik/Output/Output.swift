@@ -2,9 +2,10 @@ import Arguments
 import Platform
 import Synchronization
 
-/// Results go to standard output, in the chosen format; notes, progress and errors to standard error.
+/// Writes results to standard output in the chosen format, and notes, progress and errors to
+/// standard error.
 ///
-/// All text is escaped here or in ``Table``, so commands pass on what a broker says as it is.
+/// All text is escaped here or in ``Table``, so commands pass on a broker's text as it is.
 final class Output: Sendable {
     enum Format: String, CaseIterable {
         case table, json
@@ -33,7 +34,7 @@ final class Output: Sendable {
         write(Array((line + "\n").utf8))
     }
 
-    /// Bytes as they are, for records; the caller escapes them if a terminal shows them.
+    /// Writes bytes unchanged, for records; the caller escapes them if a terminal shows them.
     func write(_ bytes: [UInt8]) {
         endProgress()
         terminal.write(bytes, to: .output)
@@ -69,7 +70,7 @@ final class Output: Sendable {
         }
     }
 
-    /// Text that is escaped already.
+    /// Writes text that is already escaped.
     func writeError(_ text: String) {
         endProgress()
         terminal.write(Array(text.utf8), to: .error)

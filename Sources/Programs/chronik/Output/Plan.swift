@@ -13,7 +13,7 @@ struct Plan: Printable {
     /// One sentence that says what will happen.
     let summary: String
     let steps: Table
-    /// The state that it would not carry.
+    /// The state that the command would not carry over.
     let differences: [Difference]
 
     init(_ summary: String, steps: Table, differences: [Difference] = []) {
@@ -35,7 +35,7 @@ struct Plan: Printable {
         return .object(members)
     }
 
-    /// Shows the plan and asks; false after a dry run, and an error unless the answer is yes.
+    /// Shows the plan and asks; false after a dry run, and an error unless the user confirms.
     ///
     /// The plan is a dry run's result; otherwise it goes to standard error, with the question.
     func confirm(_ context: CommandContext) async throws(CommandError) -> Bool {
@@ -53,7 +53,7 @@ struct Plan: Printable {
             )
         }
         output.writeError("Proceed? [y/N] ")
-        // Off the loop, which must stay free to take Ctrl-C.
+        // Reads on a worker, because the loop must stay free to handle Ctrl-C.
         let worker = context.platform.makeWorker(name: "prompt")
         let response = await worker.run { output.terminal.readLine() }
         worker.stop()

@@ -64,7 +64,7 @@ struct Cell: Sendable, ExpressibleByStringInterpolation {
 
 /// A result that can be printed in either format.
 protocol Printable {
-    /// Escaped, and each line ended.
+    /// The escaped text, with a newline after each line.
     var text: String { get }
     var json: JSONValue { get }
 }
@@ -123,7 +123,7 @@ struct Table: Printable, Sendable {
     }
 }
 
-/// One thing described: named values, then named tables; in JSON, one object.
+/// The description of one item: named values, then named tables; in JSON, one object.
 struct Details: Printable, Sendable {
     var fields: [(name: String, value: Cell)]
     var tables: [(name: String, table: Table)]

@@ -6,7 +6,7 @@ enum OutputStream: Sendable {
 
 /// The standard streams; tests supply their own.
 protocol Terminal: Sendable {
-    /// Whether a person can see a question and answer it.
+    /// Whether a person can see a prompt and reply to it.
     var isInteractive: Bool { get }
     /// The width of the terminal that shows a stream; `nil` for a file or a pipe.
     func columns(of stream: OutputStream) -> Int?

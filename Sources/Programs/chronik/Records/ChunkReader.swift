@@ -10,10 +10,10 @@ struct ChunkReader {
         var deleted: [Range<Int64>] = []
     }
 
-    /// A chunk ends with the batch that passes it.
+    /// A chunk ends with the batch that exceeds this size.
     static let chunkBytes = 4 << 20
 
-    /// What is not read yet.
+    /// The offsets that are not read yet.
     private(set) var rest: Range<Int64>
     private let partition: TopicPartition
     private let cluster: ClusterClient
@@ -51,7 +51,7 @@ struct ChunkReader {
 }
 
 extension Record {
-    /// What it takes in memory.
+    /// The memory that the record takes.
     var approximateBytes: Int {
         headers.reduce(128 + (key?.count ?? 0) + (value?.count ?? 0)) {
             $0 + 64 + $1.key.utf8.count + ($1.value?.count ?? 0)

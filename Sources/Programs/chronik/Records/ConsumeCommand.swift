@@ -147,7 +147,7 @@ enum ConsumeCommand: Command {
             where error.code == .unknownTopicOrPartition && names.contains("json")
             && arguments[follow]
         {
-            // rpk's `-f json` can only be told from a topic by asking for that topic.
+            // Only a request for that topic can distinguish rpk's `-f json` from a topic's name.
             let remedy = "-f without a % is --follow; for JSON use `--format json`"
             throw CommandError(error.description, remedy: remedy)
         }
@@ -168,7 +168,8 @@ enum ConsumeCommand: Command {
         try await consumption.run()
     }
 
-    /// While it follows, new topics and partitions are read from their beginning.
+    /// Reads the selection; while following, new topics and partitions are read from their
+    /// beginning.
     private static func read(
         _ selection: TopicSelection,
         _ bounds: ReadBounds,
@@ -187,7 +188,7 @@ enum ConsumeCommand: Command {
             guard bounds.follows, printer.left > 0, await selection.refresh() else { continue }
             reader.keep(only: Set(selection.partitions))
             let added = selection.partitions.filter { reader.positions[$0] == nil }
-            // One that has no leader yet is tried again at the next refresh.
+            // A partition that has no leader yet is tried again at the next refresh.
             let starts = try? await OffsetLookup(.earliest, in: cluster)
                 .results(of: added, retryTimeout: 0)
             reader.add((starts ?? [:]).compactMapValues { try? max(0, $0.get())..<Int64.max })

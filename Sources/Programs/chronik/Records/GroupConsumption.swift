@@ -12,7 +12,7 @@ struct GroupConsumption {
     private let reader: TopicReader
     private var selection: TopicSelection
     private var printer: RecordPrinter
-    /// Of the partitions that are being read.
+    /// The committed offsets of the partitions that are being read.
     private var committed: GroupQueries.Offsets = [:]
 
     init(
@@ -31,7 +31,7 @@ struct GroupConsumption {
     }
 
     mutating func run() async throws {
-        // What is printed must be committed before the process ends.
+        // Printed records must be committed before the process ends.
         context.interrupt.handle()
         var failure: (any Error)?
         do { try await consume() } catch { failure = error }
@@ -78,7 +78,8 @@ struct GroupConsumption {
     private mutating func printRound() async throws {
         var failure: (any Error)?
         do { try await printer.printRound(of: reader) } catch { failure = error }
-        // The reader is ahead after a transaction's marker, the printer within a fetch.
+        // The reader is ahead after a transaction's marker, and the printer is ahead within a
+        // fetch.
         try await commit(reader.positions.merging(printer.positions, uniquingKeysWith: max))
         if let failure { throw failure }
     }

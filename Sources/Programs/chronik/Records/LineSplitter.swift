@@ -3,7 +3,7 @@ import Glibc
 
 /// Cuts a stream into lines, which share the memory of its chunks.
 struct LineSplitter {
-    /// As much as a batch may hold.
+    /// The maximum size of a batch.
     static let maxLineBytes = 64 << 20
 
     private var unfinished: [UInt8] = []

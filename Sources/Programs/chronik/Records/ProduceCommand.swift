@@ -96,7 +96,7 @@ enum ProduceCommand: Command {
         // A wrong schema fails before the topic is created.
         for encoding in input.common.encodings {
             let found = try await encoder.schemas.entry(encoding.schema).registered
-            // A registry looks in other contexts for a subject that the default one lacks.
+            // A registry looks in other contexts for a subject that the default context lacks.
             if case .subject(let asked, _) = encoding.schema,
                 QualifiedSubject(asked).context != found.context
             {
@@ -215,7 +215,7 @@ enum ProduceCommand: Command {
             } catch {
                 unreadable = error
             }
-            // The lines before a wrong one count, however the input was cut into chunks.
+            // The lines before an invalid one are sent, however the input was cut into chunks.
             let (messages, unfit) = await encoder.encode(drafts)
             try await producer.send(messages)
             linesDone += kept.dropFirst(messages.count).first ?? lines.count

@@ -22,7 +22,7 @@ struct ReadBounds {
             guard let time = try context.time(option) else { return nil }
             return try await offsets(at: .time(time)).filter { $0.value >= 0 }
         }
-        // The ends come first: a record that arrives between the lookups then lies behind them.
+        // The ends are read first, so a record that arrives between the lookups lies beyond them.
         let (latest, earliest) = (try await offsets(at: .latest), try await offsets(at: .earliest))
         let (starts, stops) = (
             try await offsets(at: ConsumeCommand.since), try await offsets(at: ConsumeCommand.until)
@@ -45,9 +45,10 @@ struct ReadBounds {
         return ranges
     }
 
-    /// Says which records `read_committed` hides; a failure to find out does not fail the command.
+    /// Notes which records `read_committed` hides; a failed lookup does not fail the command.
     func noteOpenTransactions(in chosen: [TopicPartition]) async {
-        // In this order, so that a record that arrives in between does not count as hidden.
+        // The ends are read first, so that a record that arrives in between does not count as
+        // hidden.
         guard isCommitted,
             let ends = try? await OffsetLookup(.latest, in: cluster).offsets(of: chosen),
             let stable = try? await OffsetLookup(.latest, readCommitted: true, in: cluster)

@@ -10,7 +10,7 @@ struct RecordDecoder {
         case failed(reason: String)
     }
 
-    /// Of one record; a part that is null has none.
+    /// The outcomes for one record; a part that is null has none.
     typealias Outcomes = [(part: RecordPart, outcome: Outcome)]
 
     private typealias Input = Result<(FramedPayload, SchemaCache.Entry), CommandError>
@@ -21,13 +21,13 @@ struct RecordDecoder {
         let input: Input
     }
 
-    /// The work of one call ends with the record that passes it, since JSON can be far larger.
+    /// One call stops after the record that exceeds this output size, since JSON can be far larger.
     private static let outputBytes = 4 << 20
     private static let recordsPerCall = 500
 
     let parts: [RecordPart]
     let schemas: SchemaCache
-    /// Of all ids; without one, each is looked up with its topic's subject.
+    /// The context of all ids; without one, each id is looked up with its topic's subject.
     let context: String?
 
     /// The outcomes of the first records, at least one.

@@ -12,7 +12,7 @@ struct RecordInput {
         case lines, json, base64, hex, whole
     }
 
-    /// What a line of JSON says that the new record need not keep.
+    /// The fields of a JSON line that the new record need not keep.
     enum Field: String, CaseIterable {
         case partition, timestamp
     }
@@ -27,7 +27,7 @@ struct RecordInput {
     )
 
     let form: Form
-    /// What the options say of every record; it wins over a line.
+    /// The parts that the options set for every record; they override a line.
     let common: RecordDraft
     let separator: [UInt8]?
     let sendsTombstones: Bool
@@ -41,7 +41,8 @@ struct RecordInput {
         return ["partition", "offset", "value", "headers"].allSatisfy { json[$0] != nil }
     }
 
-    /// Whether a line is blank where that is no record, as at the end of a file of JSON lines.
+    /// Whether a line is blank in a form where that is no record, as at the end of a file of JSON
+    /// lines.
     func skips(_ line: ByteSlice) -> Bool {
         let isBlank = line.withUnsafeBytes { $0.allSatisfy { $0 == 0x20 || $0 == 9 || $0 == 13 } }
         guard isBlank, form != .whole else { return false }
@@ -50,7 +51,7 @@ struct RecordInput {
         return form == .json || !isTombstone && common.encodings.contains { $0.part == .value }
     }
 
-    /// An error's message continues "line N".
+    /// Parses a line; an error's message is worded to follow "line N".
     func record(of line: ByteSlice) throws(CommandError) -> RecordDraft {
         var draft = common
         if form == .json {
@@ -113,7 +114,7 @@ struct RecordInput {
         draft.message.headers += common.message.headers
     }
 
-    /// The bytes count, unless they are missing or an option names a schema.
+    /// Uses a part's bytes, unless they are missing or an option names a schema.
     private func read(
         _ part: RecordPart,
         of json: ExactJSON,

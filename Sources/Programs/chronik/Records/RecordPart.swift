@@ -9,7 +9,7 @@ import Schemas
 enum RecordPart: String, CaseIterable, Sendable {
     case key, value
 
-    /// The header that may name its schema.
+    /// The header that may name the part's schema.
     var schemaHeader: String { self == .key ? FramedPayload.keyHeader : FramedPayload.valueHeader }
 }
 

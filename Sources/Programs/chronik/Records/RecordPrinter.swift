@@ -32,7 +32,7 @@ struct RecordPrinter {
         }
     }
 
-    /// Prints what one fetch from each leader brings; ``positions`` then covers only that.
+    /// Prints the records of one fetch from each leader; ``positions`` then covers only those.
     mutating func printRound(of reader: TopicReader) async throws {
         positions = [:]
         var failure: (any Error)?
@@ -49,7 +49,7 @@ struct RecordPrinter {
         if let failure { throw failure }
     }
 
-    /// Returns how many it has printed, which are the first ones.
+    /// Returns the number of records printed, which are the first ones.
     @discardableResult
     mutating func print(_ records: [Record], of partition: TopicPartition) async throws -> Int {
         let printed = records.prefix(left)
@@ -134,7 +134,7 @@ struct RecordPrinter {
         }
     }
 
-    /// The bytes stay beside what they mean, so that `produce` can write them again.
+    /// The raw bytes stay beside their decoded form, so that `produce` can write them again.
     private static func line(
         _ record: Record,
         of partition: TopicPartition,

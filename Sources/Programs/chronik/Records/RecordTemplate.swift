@@ -136,7 +136,7 @@ struct RecordTemplate: Equatable, Sendable {
 }
 
 extension Record {
-    /// Bytes that are not UTF-8 are in Base64, which a member such as `value_encoding` then says.
+    /// Bytes that are not UTF-8 are in Base64, marked by a member such as `value_encoding`.
     func json(of partition: TopicPartition) -> JSONValue {
         func members(_ name: String, _ bytes: ByteSlice?) -> [(name: String, value: JSONValue)] {
             guard let bytes = bytes?.array else { return [(name, .null)] }

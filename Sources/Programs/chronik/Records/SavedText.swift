@@ -15,7 +15,7 @@ struct SavedText {
     /// The beginning of a mark or of a character.
     private var pending: [UInt8] = []
 
-    /// What `chunk` completes, which may be nothing; an empty chunk ends the stream.
+    /// The text that `chunk` completes, which may be empty; an empty chunk ends the stream.
     mutating func decode(_ chunk: ByteSlice) throws(CommandError) -> ByteSlice {
         if case .unchanged = encoding { return chunk }
         pending += chunk.array

@@ -7,7 +7,7 @@ import Platform
 struct ShareConsumption {
     private static let recordsPerFetch = 500
     private static let wait = Int64.milliseconds(250)
-    /// Without `--follow`, so many polls in a row without a record end it: a second.
+    /// Without `--follow`, this many empty polls in a row, which take a second, end the command.
     private static let idlePolls = 4
 
     let context: CommandContext
@@ -22,7 +22,7 @@ struct ShareConsumption {
             memberID: KafkaUUID(from: &generator),
             in: cluster
         )
-        // What is printed must be accepted before the process ends.
+        // Printed records must be accepted before the process ends.
         context.interrupt.handle()
         var failure: (any Error)?
         do {
@@ -52,7 +52,8 @@ struct ShareConsumption {
     ) async throws {
         var (idle, unassigned) = (0, RetryWindow())
         while printer.left > 0, follows || idle < Self.idlePolls, !context.interrupt.isRequested {
-            // Strictly, since a record that is acquired and not printed loses one of its deliveries.
+            // The limit is strict, since a record that is acquired and not printed loses one of its
+            // deliveries.
             let limit = ShareConsumer.Limit(
                 records: Int32(min(printer.left, Self.recordsPerFetch)),
                 isStrict: true

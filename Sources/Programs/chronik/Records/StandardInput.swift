@@ -10,7 +10,7 @@ struct StandardInput {
 
     init(_ context: CommandContext) { worker = context.platform.makeWorker(name: "input") }
 
-    /// Empty at the end.
+    /// Reads the next chunk, which is empty at the end of the input.
     func chunk() async throws(CommandError) -> ByteSlice {
         try await worker.run(Self.readChunk).get()
     }

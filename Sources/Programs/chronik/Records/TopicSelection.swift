@@ -31,7 +31,7 @@ struct TopicSelection {
         try await look()
     }
 
-    /// Looks again every few seconds, and then returns true; a failure changes nothing.
+    /// Reloads the partitions every few seconds, and then returns true; a failure changes nothing.
     @discardableResult
     mutating func refresh() async -> Bool {
         guard cluster.loop.clock.monotonicNanoseconds >= nextRefresh else { return false }

@@ -14,7 +14,7 @@ struct ContextSearch {
 
     let registry: RegistryClient
 
-    /// From `plant`, `.plant` or `:.plant:`.
+    /// Parses `plant`, `.plant` or `:.plant:`.
     private static func context(spelled text: String) -> String? {
         let parts = text.split(separator: ":")
         guard parts.count <= 1 else { return nil }
@@ -48,7 +48,7 @@ struct ContextSearch {
         }
     }
 
-    /// The contexts that have a GUID; none if the registry does not say.
+    /// The contexts that have a GUID; empty if the registry does not report them.
     func contexts(of guid: SchemaGUID) async throws -> [String] {
         try await places(of: guid).map(\.context).distinct
     }

@@ -1,6 +1,7 @@
 import SchemaRegistry
 
-/// A context that has the id of a record, which does not say in which context it was written.
+/// A context that has a record's schema id; the record does not say in which context it was
+/// written.
 struct IDCandidate: Sendable {
     /// Why no context is chosen.
     struct Ambiguity: Error, CustomStringConvertible {
@@ -19,9 +20,9 @@ struct IDCandidate: Sendable {
     private let subjects: [String]
     private let text: String?
 
-    /// `subjects` hold the id there, and are without their context.
+    /// `subjects` are those that hold the id in the context, named without it.
     ///
-    /// `text` is `nil` if it is not the whole schema, because of references, or is not known.
+    /// `text` is `nil` if it is unknown, or is not the whole schema because of references.
     init(context: String, subjects: [String], text: String?) {
         (self.context, self.subjects, self.text) = (context, subjects, text)
     }

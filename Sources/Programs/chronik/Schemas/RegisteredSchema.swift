@@ -89,7 +89,7 @@ struct RegisteredSchema: Sendable {
     var guid: SchemaGUID?
     var subject: String?
     var version: Int32?
-    /// Of its id, and of the references that name none.
+    /// The context of the schema's id, and of the references that name none.
     var context = QualifiedSubject.defaultContext
 
     /// The members that a request and a response share.
@@ -142,7 +142,8 @@ extension RegistryClient {
         return schema
     }
 
-    /// A member of the `config` or `mode` that holds for a subject, or without one by default.
+    /// A member of the `config` or `mode` in effect for a subject, or without a subject the
+    /// default.
     func inherited(_ member: String, at route: String, of subject: String?) async throws -> String {
         var value: JSONValue?
         if let subject {
@@ -159,7 +160,7 @@ extension RegistryClient {
         return try Self.required(json.arrayValue, "list").compactMap(\.int32Value).sorted()
     }
 
-    /// Those that are not deleted; none if all are.
+    /// The versions that are not deleted; empty if all are.
     func liveVersions(of subject: String) async throws -> [Int32] {
         do {
             return try await versions(of: subject, withDeleted: false)

@@ -9,7 +9,7 @@ import TLS
 
 /// Requests to a schema registry, in Confluent's HTTP API.
 final class RegistryClient {
-    /// A response in the API's form of an error.
+    /// An error response in the API's format.
     struct Refusal: CommandErrorConvertible {
         let status: Int
         let code: Int64
@@ -47,7 +47,7 @@ final class RegistryClient {
     private static let maxResponseBytes = 64 << 20
     private static let mediaType = "application/vnd.schemaregistry.v1+json"
 
-    /// The first one takes the requests, until it does not respond.
+    /// The first endpoint gets the requests, until it does not respond.
     private var endpoints: [RegistryEndpoint]
     private var hasResponded = false
     private let retryTimeout: Int64

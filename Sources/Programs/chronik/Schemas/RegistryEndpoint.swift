@@ -8,11 +8,11 @@ struct RegistryEndpoint {
         /// A password or a token of the options, as the value of the Authorization header.
         case header(String)
         case oauth(any TokenSource)
-        /// The certificate, if there is one.
+        /// No Authorization header: only the certificate, if there is one.
         case noHeader
     }
 
-    /// What the command uses at the brokers, besides a password.
+    /// The credentials that the command uses at the brokers, besides a password.
     struct BrokerCredentials {
         var token: (any TokenSource)?
         /// The client's certificate and key.

@@ -8,15 +8,17 @@ import TLS
 
 /// Finds the registry: the URLs of `--registry`, or else those that the brokers name.
 ///
-/// The cluster's login goes only to a registry that the brokers name: any other is somebody else's.
+/// The cluster's login goes only to a registry that the brokers name: any other belongs to a third
+/// party.
 struct RegistryLocator {
-    /// For brokers that are asked only whether a given registry is theirs, which may need no login.
+    /// The timeout for asking brokers only whether a given registry, which may need no login, is
+    /// theirs.
     private static let shortTimeout = Int64.seconds(2)
 
     let options: ConnectionOptions
     let context: CommandContext
 
-    /// At least one.
+    /// Returns at least one endpoint.
     func endpoints() async throws -> [RegistryEndpoint] {
         let hasOwnLogin = ConnectionKey.registryLogin.contains { options[$0] != nil }
         let clusterKeys: [ConnectionKey] = [.adminToken, .adminTokenFile, .saslUser]
@@ -78,14 +80,14 @@ struct RegistryLocator {
         }
     }
 
-    /// Settings that the brokers cannot be asked with must not fail a request to another registry.
+    /// Ignores invalid broker settings, which must not fail a request to another registry.
     private func brokerCredentials(hasOwnLogin: Bool) -> RegistryEndpoint.BrokerCredentials {
         var found = RegistryEndpoint.BrokerCredentials()
         if !hasOwnLogin, case .oauthBearer(let source) = try? options.login() {
             found.token = source
         }
         guard (try? options.usesTLS()) == true, let tls = try? options.tls() else { return found }
-        // Any token may count only with the certificate; a password never needs it.
+        // A token may be valid only together with the certificate; a password never needs it.
         if options[.registryUser] == nil { found.identity = try? tls.identityFile() }
         if options[.commandConfig] != nil { found.authorities = try? tls.authorityFile() }
         return found

@@ -15,11 +15,11 @@ final class SchemaCache {
         let commandError: CommandError
     }
 
-    /// Beyond either, the cache starts anew.
+    /// Beyond either limit, the cache is cleared.
     private static let maxEntries = 10_000
     private static let maxTextBytes = 64 << 20
 
-    /// For the work on schemas and payloads, so that the loop can take Ctrl-C.
+    /// Runs the work on schemas and payloads, so that the loop can handle Ctrl-C.
     let worker: Worker
     private let context: CommandContext
     private var client: RegistryClient?
@@ -42,13 +42,13 @@ final class SchemaCache {
         return try await entry(name, fetchesLeft: &fetchesLeft)
     }
 
-    /// For a schema that need not be registered.
+    /// Parses a schema that need not be registered.
     func parsed(_ schema: RegisteredSchema) async throws -> Schema {
         var fetchesLeft = SchemaLimits.standard.references
         return try await parsed(schema, fetchesLeft: &fetchesLeft)
     }
 
-    /// The count also ends a cycle of references.
+    /// `fetchesLeft` also ends a cycle of references.
     private func entry(_ name: SchemaName, fetchesLeft: inout Int) async throws -> Entry {
         if let known = entries[name] { return try known.get() }
         let result: Result<Entry, Unusable>

@@ -108,7 +108,8 @@ enum SchemaRegister: Command {
         let id = try RegistryClient.required(added["id"]?.int32Value, "id")
         var version = added["version"]?.int32Value
         if version == nil {
-            // Older registries respond with the id alone. The schema is registered whatever this says.
+            // Older registries respond with the id alone. The schema is registered even if this
+            // lookup fails.
             let body = JSONValue.object(schema.members)
             let found = try? await registry.send(
                 .post,
@@ -250,7 +251,7 @@ enum SchemaDelete: Command {
             )
         }
         let path = ["subjects", subject] + (arguments[only].map { ["versions", "\($0)"] } ?? [])
-        // The API deletes for good only what is soft-deleted.
+        // The API permanently deletes only soft-deleted versions.
         if !live.isDisjoint(with: versions) { try await registry.send(.delete, path) }
         if isPermanent { try await registry.send(.delete, path, query: ["permanent": "true"]) }
         context.output.print(

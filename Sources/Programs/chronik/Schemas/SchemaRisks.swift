@@ -3,7 +3,7 @@ import HTTP
 import Platform
 import Schemas
 
-/// Finds what a registry calls compatible although a reader may get wrong values.
+/// Finds changes that a registry calls compatible although a reader may get wrong values.
 ///
 /// The comparison is made here, so it works with any registry.
 struct SchemaRisks {
@@ -13,9 +13,9 @@ struct SchemaRisks {
     let registry: RegistryClient
     let context: CommandContext
 
-    /// Against those of `versions`, in ascending order, that the subject's level names.
+    /// Compares with those of the ascending `versions` that the subject's level covers.
     ///
-    /// A failure is a warning too, since the registry's verdict stands without this.
+    /// A failure is only a warning, since the registry's verdict stands without this check.
     func warnings(for schema: RegisteredSchema, against versions: [Int32]) async -> [String] {
         var (warnings, seen): ([String], Set<String>) = ([], [])
         do {
@@ -43,7 +43,8 @@ struct SchemaRisks {
         return warnings
     }
 
-    /// Any schema is compatible with a subject that does not exist, so with a misspelled one too.
+    /// Warns of a subject without versions: any schema is compatible with it, even if its name is
+    /// misspelt.
     func warningOfNoVersions() async -> String {
         let names = (try? await registry.send(.get, ["subjects"]))?.arrayValue ?? []
         let subjects = names.compactMap(\.stringValue)

@@ -35,7 +35,7 @@ private struct RegistrySetting {
             let body = JSONValue.object([(name: members.written, value: .string(value))])
             try await registry.send(.put, path, query: query, body: body)
         } else if isUnset, let all = try await registry.find(path)?.members {
-            // A deletion would take a subject's alias, metadata and rules along.
+            // A deletion would also remove a subject's alias, metadata and rules.
             let hasMore = all.contains { $0.name != members.read }
             let body = JSONValue.object([(name: members.written, value: .null)])
             try await registry.send(hasMore ? .put : .delete, path, body: hasMore ? body : nil)

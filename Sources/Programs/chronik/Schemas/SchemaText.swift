@@ -7,7 +7,7 @@ enum SchemaText {
     typealias Line = [UInt8]
 
     private static let contextLines = 3
-    /// Finding the shortest difference takes the square of this; beyond it, all lines are replaced.
+    /// The shortest difference takes quadratic time; beyond this number, all lines are replaced.
     private static let maxComparedLines = 4_000
 
     /// JSON is indented.

@@ -150,12 +150,12 @@ enum SchemaDiff: Command {
 }
 
 extension RegisteredSchema.Reference: CustomStringConvertible {
-    /// As `--reference` takes it.
+    /// The reference in the form of `--reference`.
     var description: String { "\(name)=\(subject):\(version)" }
 }
 
 extension Output {
-    /// A file or a pipe gets them as they are.
+    /// Writes lines, escaped for a terminal and unchanged for a file or a pipe.
     fileprivate func write(lines: [SchemaText.Line]) {
         let isTerminal = terminal.columns(of: .output) != nil
         write(lines.flatMap { (isTerminal ? Array(TerminalText.escaped($0).utf8) : $0) + [0x0a] })

@@ -76,7 +76,8 @@ enum AclGrant: Command {
         let selection = try AclOptions.change(context.arguments)
         let acls = try selection.bindings()
         for flaw in AclFlaw.all(in: acls) {
-            // A permission without effect shows at its first use; such a denial never does.
+            // An ineffective permission is noticed at its first use, but an ineffective denial
+            // never is.
             if flaw.matchesNothing && selection.permission == .deny {
                 throw CommandError.usage(
                     "this would deny nothing: \(flaw.message)",
@@ -97,7 +98,7 @@ enum AclGrant: Command {
         }
     }
 
-    /// Returns those that were created; the others are reported.
+    /// Returns the ACLs that were created; the others are reported.
     static func create(_ acls: [AclBinding], with client: BatchClient) async throws -> [AclBinding]
     {
         let results = try await client.ask(about: acls, .to(.controller)) {
@@ -144,7 +145,7 @@ enum AclRevoke: Command {
         }
     }
 
-    /// Returns those that are gone; the others are reported.
+    /// Returns the ACLs that are gone; the others are reported.
     static func delete(_ acls: [AclBinding], with client: BatchClient) async throws -> [AclBinding]
     {
         let results = try await client.ask(about: acls, .to(.controller)) {

@@ -32,7 +32,7 @@ struct AclSelection {
     var isPrefixed = false
     var permission = AclBinding.Permission.allow
 
-    /// What `grant` creates; an operation that its resource does not have is refused.
+    /// The ACLs that `grant` creates; an operation that its resource does not have is refused.
     func bindings() throws(CommandError) -> [AclBinding] {
         guard !resources.isEmpty else {
             throw .usage(
@@ -80,7 +80,8 @@ struct AclSelection {
         return bindings.distinct
     }
 
-    /// Whether `revoke` removes it: what is given must be equal, and what is not given is free.
+    /// Whether `revoke` removes the ACL: given parts must be equal, and omitted parts match
+    /// anything.
     func names(_ acl: AclBinding) -> Bool {
         let isNamed = resources.contains {
             $0 == Resource(type: acl.resourceType, name: acl.resourceName)
@@ -93,7 +94,8 @@ struct AclSelection {
             && (isAnyOperation || operations(on: acl.resourceType).contains(acl.operation))
     }
 
-    /// Whether `list` shows it: it affects a given principal and resource, if only by a pattern.
+    /// Whether `list` shows the ACL: it affects a given principal and resource, if only by a
+    /// pattern.
     func isAffected(by acl: AclBinding) -> Bool {
         let bindsPrincipal = principals.contains {
             $0 == acl.principal || acl.principal == Principal(user: AclBinding.wildcard)
@@ -202,7 +204,7 @@ extension ResourceType {
         }
     }
 
-    /// Those that some request needs.
+    /// The operations on this resource type that some request needs.
     fileprivate var operations: [AclOperation] {
         switch self {
         case .topic:

@@ -21,7 +21,8 @@ extension QuotaKey {
     }
 }
 
-/// Whom a quota binds: a user, a client id, both, or an address, each by name or as the default.
+/// The subject of a quota: a user, a client id, both, or an address, each by name or as the
+/// default.
 struct QuotaEntity: Hashable {
     private static let types = ["user", "client-id", "ip"]
     private static let options = types.map { type in
@@ -32,7 +33,7 @@ struct QuotaEntity: Hashable {
     }
     static let parameters = options.flatMap { [$0.named, $0.fallback] as [any Parameter] }
 
-    /// By entity type; `nil` is the default.
+    /// The name per entity type; `nil` is the default.
     private var names: [String: String?] = [:]
 
     init(_ arguments: ParsedArguments) throws(CommandError) {
@@ -120,7 +121,7 @@ struct QuotaEntity: Hashable {
         context.output.print(Self.table([self: quotas]))
     }
 
-    /// In JSON the default is no string, since any string can be a name.
+    /// In JSON the default is not a string, since any string can be a name.
     private func cell(_ type: String) -> Cell {
         guard let name = names[type] else { return .none }
         return name.map(Cell.name)

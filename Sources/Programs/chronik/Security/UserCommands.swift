@@ -97,7 +97,8 @@ enum UserDelete: Command {
 
     /// Empty unless the deletion may leave nobody to administer the cluster.
     ///
-    /// Brokers do not say who the bootstrap user is. If nobody else may delete users, it is the caller.
+    /// Brokers do not report the bootstrap user. If nobody else may delete users, that user is the
+    /// caller.
     private static func warning(
         about users: [String],
         _ context: CommandContext,

@@ -3,7 +3,7 @@ import KafkaClient
 import KafkaMessages
 import Platform
 
-/// What plans and `topic describe` say about a Chronik topic's `write.caching`.
+/// The text about a Chronik topic's `write.caching` in plans and `topic describe`.
 struct CachingRisk {
     /// Short, as for an undo hint: a firewall may drop what is sent to the admin port.
     private static let probeMilliseconds = 2_000
@@ -19,7 +19,7 @@ struct CachingRisk {
         isInEffect = TopicWriteCaching(value) == .on
     }
 
-    /// What holds after the changes; `nil` if they change nothing about it.
+    /// The risk after the changes; `nil` if they do not affect it.
     init?(
         after changes: [ConfigChange],
         to resource: ConfigResource,

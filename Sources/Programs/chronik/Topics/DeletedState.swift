@@ -9,14 +9,14 @@ struct DeletedState {
     /// Retention is often shortened during an outage, so a plan must not wait long for a group.
     private static let timeout = Int64.seconds(2)
 
-    /// The offsets that would go; none is empty.
+    /// The offsets that would be deleted; no range is empty.
     private let offsets: [TopicPartition: Range<Int64>]
 
     init(_ offsets: [TopicPartition: Range<Int64>]) {
         self.offsets = offsets.filter { !$0.value.isEmpty }
     }
 
-    /// What cannot be looked up is named, and never fails the command.
+    /// A failed lookup is named in the result, and never fails the command.
     func differences(_ client: BatchClient) async -> [Difference] {
         guard !offsets.isEmpty else { return [] }
         let topics = Dictionary(grouping: offsets, by: \.key.topic).sorted { $0.key < $1.key }
@@ -28,7 +28,7 @@ struct DeletedState {
     }
 
     private func groups(_ client: BatchClient) async -> [Difference] {
-        // Its failures are not the command's.
+        // A separate client, whose failures do not fail the command.
         let quiet = BatchClient(client.context, client.cluster)
         quiet.retryTimeout = min(client.cluster.settings.retryTimeout, Self.timeout)
         let responses = await client.cluster.concurrently(

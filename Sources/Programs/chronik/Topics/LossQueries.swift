@@ -4,7 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// Counts the records that a plan would delete; what cannot be looked up never fails the command.
+/// Counts the records that a plan would delete; a failed lookup never fails the command.
 struct LossQueries {
     /// Retention is often shortened during an outage, so a plan must not wait long for a leader.
     private static let retryTimeout = Int64.seconds(2)
@@ -78,6 +78,6 @@ struct LossQueries {
 }
 
 extension RecordLoss {
-    /// What a plan appends to its summary.
+    /// The text that a plan appends to its summary.
     var text: String { sentences.map { " " + $0 }.joined() }
 }

@@ -1,8 +1,8 @@
 import KafkaClient
 
-/// What `topic create` and `topic describe` say about topics with one replica.
+/// The warning of `topic create` and `topic describe` about topics with one replica.
 enum ReplicaRisk {
-    /// Silent without such topics, and where clients see one broker.
+    /// Prints nothing without such topics, or if clients see only one broker.
     static func warn(ofSingleReplicas topics: [String], _ client: BatchClient) {
         let nodes = client.cluster.routes.brokers.keys.sorted()
         guard let first = topics.first, nodes.count > 1, client.context.target.isChronik else {

@@ -8,9 +8,10 @@ struct TopicChoice {
     /// Which topics a pattern may match.
     enum Scope {
         case all
-        /// Not the brokers' own.
+        /// All but the brokers' internal topics.
         case users
-        /// Nor those of registries and other tools, which begin with `_`, unless the pattern does.
+        /// Also without those of registries and other tools, which begin with `_`, unless the
+        /// pattern does.
         case deletable
     }
 
@@ -44,7 +45,8 @@ struct TopicChoice {
         if isEmpty { throw .usage("TOPIC is missing", remedy: "name topics, or add --pattern") }
     }
 
-    /// Sorted; a name that fails is reported, and a pattern without a match goes to `unmatched`.
+    /// The topics, sorted; a name that fails is reported, and a pattern without a match goes to
+    /// `unmatched`.
     func topics(
         in scope: Scope,
         with client: BatchClient,

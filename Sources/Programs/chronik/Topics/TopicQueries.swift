@@ -17,7 +17,8 @@ struct TopicInfo {
     /// The sum over all partitions; `nil` unless each is known.
     func size(in sizes: [TopicPartition: Int64]) -> Int64? { partitions.map { sizes[$0] }.total }
 
-    /// A broker lets a client delete or cut its own topics, and with them offsets or transactions.
+    /// Refuses an internal topic, which a broker would let a client delete or truncate, losing
+    /// offsets or transactions.
     func requireUserTopic() throws(CommandError) {
         guard isInternal else { return }
         throw CommandError(
@@ -133,7 +134,7 @@ struct TopicQueries {
         }
     }
 
-    /// What `target` needs to know of each partition; fails unless all of it is known.
+    /// The bounds that `target` needs for each partition; fails unless all are known.
     func bounds(
         of partitions: [TopicPartition],
         for target: OffsetTarget

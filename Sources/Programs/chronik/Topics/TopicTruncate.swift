@@ -110,7 +110,7 @@ struct Truncation {
     private(set) var deleted: [TopicPartition: Range<Int64>] = [:]
     let plan: Plan
 
-    /// An offset beyond a partition's end is refused: it was probably meant for another one.
+    /// An offset beyond a partition's end is refused: it was probably meant for another partition.
     init(
         _ logs: [(partition: TopicPartition, bounds: OffsetBounds)],
         before target: OffsetTarget

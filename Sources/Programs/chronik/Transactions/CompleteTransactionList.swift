@@ -25,8 +25,8 @@ struct CompleteTransactionList {
     /// For each set of ACLs that some transactional id matches, one such id.
     ///
     /// The broker decides alike for ids that match the same ACLs. An id is either named by an ACL,
-    /// or matches the same ones as any other unnamed id with its longest named prefix. `nil` if the
-    /// ACLs leave no short id of that kind.
+    /// or matches the same ones as any other unnamed id with its longest named prefix. Returns
+    /// `nil` if the ACLs leave no short id of that kind.
     static func representativeIDs(of acls: [AclBinding]) -> [String]? {
         let relevant = acls.filter { $0.resourceType == .transactionalID }
         let names = Set(relevant.map(\.resourceName))

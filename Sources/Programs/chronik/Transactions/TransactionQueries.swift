@@ -28,7 +28,7 @@ struct OpenTransaction {
 }
 
 extension DescribeTransactionsResponse.TransactionState {
-    /// Those of an ongoing transaction, or those that still lack their marker.
+    /// The partitions of an ongoing transaction, or those that still lack their marker.
     var partitions: [TopicPartition] {
         topics.flatMap { topic in
             topic.partitions.map { TopicPartition(topic: topic.topic, partition: $0) }
@@ -68,7 +68,7 @@ struct TransactionQueries {
         return try result.get()
     }
 
-    /// What every broker lists for `request`, sorted by id, and the errors on the way.
+    /// The transactions that all brokers list for `request`, sorted by id, and any errors.
     func list(
         _ request: ListTransactionsRequest
     ) async throws(ClientError) -> [Result<Description, ClientError>] {
@@ -100,7 +100,8 @@ struct TransactionQueries {
         }
     }
 
-    /// The transactional id that will end each transaction, or `nil` if none will; fails in doubt.
+    /// The transactional id that will end each transaction, or `nil` if none will; fails if in
+    /// doubt.
     func owners(of transactions: [OpenTransaction]) async throws -> [String?] {
         guard !transactions.isEmpty else { return [] }
         let producerIDs = transactions.map(\.producer.producerId).distinct

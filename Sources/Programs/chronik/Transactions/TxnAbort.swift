@@ -71,7 +71,7 @@ enum TxnAbort: Command {
             [$0.errorCode]
         }
         try ClientError.check(response.errorCode, "transaction \(id.wireText)")
-        // The producer may have committed a moment before; being fenced is what is certain.
+        // The producer may have committed a moment before; only the fencing is certain.
         client.context.output.print(
             "The producer of \(id.wireText) is fenced, and what it had not committed is aborted.",
             json: .object(["transactional_id": .string(id.wireText), "status": .string("fenced")])
@@ -86,7 +86,7 @@ enum TxnAbort: Command {
             steps: OpenTransaction.table([try await requireHanging(at: place, client)])
         )
         guard try await plan.confirm(client.context) else { return }
-        // A marker ends whichever transaction its producer has open by then.
+        // Checks again, because a marker ends whichever transaction its producer has open by then.
         let transaction = try await requireHanging(at: place, client)
         guard let epoch = Int16(exactly: transaction.producer.producerEpoch) else {
             throw ClientError.malformedResponse("a producer epoch out of range")
@@ -120,7 +120,8 @@ enum TxnAbort: Command {
         )
     }
 
-    /// A marker for a live transaction would abort one part of what then commits elsewhere.
+    /// Fails unless the transaction hangs: a marker for a live one would abort a part while the
+    /// rest commits.
     private static func requireHanging(
         at place: Place,
         _ client: BatchClient

@@ -87,7 +87,7 @@ enum TxnHanging: Command {
                 isOld($0, context)
             }
             let orphans = zip(old, try await queries.owners(of: old)).filter { $1 == nil }.map(\.0)
-            // One that ended between the two requests has no owner either.
+            // A transaction that ended between the two requests has no owner either.
             let still = Dictionary(
                 grouping: try await queries.open(in: orphans.map(\.partition).distinct),
                 by: \.partition

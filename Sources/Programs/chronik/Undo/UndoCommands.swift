@@ -48,7 +48,7 @@ enum UndoList: Command {
             let texts = ["kind", "topic", "group", "principal"].map {
                 Cell.text(act.json[$0]?.stringValue)
             }
-            // It counts offsets, and some may hold no record.
+            // The figure counts offsets, and some may hold no record.
             let records = number("records").map { Cell(text: "<=\($0)", json: .integer($0)) }
             return [.text(act.id)] + texts + [
                 .time(milliseconds: number("time_ms")), .time(milliseconds: number("expires_ms")),

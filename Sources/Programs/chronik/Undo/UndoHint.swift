@@ -3,7 +3,7 @@ import Platform
 
 /// Says in a destructive command's plan whether it can be undone, and afterwards how.
 ///
-/// Kafka's responses say nothing of acts, so it compares the admin port's lists from before and
+/// Kafka's responses do not mention acts, so this compares the admin port's lists from before and
 /// after the change. It never fails the command, and writes only to standard error.
 struct UndoHint {
     private enum State {
@@ -21,7 +21,7 @@ struct UndoHint {
     private let context: CommandContext
     private let state: State
 
-    /// For a connected command; no subjects stand for all topics.
+    /// Needs a connected command; empty `subjects` mean all topics.
     init(for subjects: [UndoSubject], _ context: CommandContext) async {
         (self.subjects, self.context) = (subjects, context)
         guard context.target.isChronik else {
@@ -39,7 +39,7 @@ struct UndoHint {
         }
     }
 
-    /// What a plan appends to its summary.
+    /// The sentence that a plan appends to its summary.
     var sentence: String {
         switch state {
         case .off: " This cannot be undone."

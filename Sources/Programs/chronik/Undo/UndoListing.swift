@@ -1,7 +1,7 @@
 import Arguments
 import Platform
 
-/// What acts are done to, by its name as text.
+/// The topic or group that an act applies to, by name.
 enum UndoSubject: Hashable {
     case topic(String)
     case group(String)
@@ -16,7 +16,7 @@ enum UndoSubject: Hashable {
         self = first
     }
 
-    /// As the routes and the commands name it.
+    /// The subject as the routes and the commands name it.
     var parameter: (kind: String, name: String) {
         switch self {
         case .topic(let name): ("topic", name)
@@ -38,7 +38,7 @@ struct UndoListing {
     let retention: Int64
     let isComplete: Bool
     let acts: [Act]
-    /// What the purges among them wait for.
+    /// What the purges among the acts wait for.
     let awaited: [String]
 
     /// A brief listing has no sizes and no ``awaited``, which take requests to other nodes.

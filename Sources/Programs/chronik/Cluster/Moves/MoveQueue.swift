@@ -1,6 +1,6 @@
 import KafkaProtocol
 
-/// Which moves of a plan wait, which run, and which start next.
+/// Tracks which moves of a plan wait, which run, and which start next.
 struct MoveQueue {
     /// The targets of the moves that are under way, including those of an earlier run.
     private(set) var running: [TopicPartition: [Int32]]
@@ -19,7 +19,7 @@ struct MoveQueue {
     var completed: Int { total - waiting.count - running.count }
     var isDone: Bool { completed == total }
 
-    /// The moves to start now; those that copy nothing are not held to the limit.
+    /// The moves to start now; those that copy nothing are exempt from the limit.
     mutating func start() -> [PartitionMove] {
         var started: [PartitionMove] = []
         var copying = running.count
@@ -33,7 +33,7 @@ struct MoveQueue {
         return started
     }
 
-    /// Takes out the moves that the cluster no longer lists, and returns their targets.
+    /// Removes the moves that the cluster no longer lists, and returns their targets.
     mutating func end(allBut listed: some Sequence<TopicPartition>) -> [TopicPartition: [Int32]] {
         let listed = Set(listed)
         let ended = running.filter { !listed.contains($0.key) }

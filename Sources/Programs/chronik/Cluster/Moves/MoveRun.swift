@@ -57,7 +57,7 @@ struct MoveRun {
 
     private var bytesPerSecond: Int? { context.arguments[Self.rate] ?? 64 << 20 }
 
-    /// `suffix` says what else the command does.
+    /// The plan for the moves; `suffix` describes what else the command does.
     func plan(_ moves: [PartitionMove], suffix: String = "") async -> Plan {
         let sizes = await reassignments.sizes(on: client.routes.brokers.keys.sorted())
         let bytes = moves.map { (sizes[$0.partition] ?? 0) * Int64(min($0.added.count, 64)) }
@@ -123,7 +123,7 @@ struct MoveRun {
                 MoveQueue(moves, running: running, limit: context.arguments[Self.limit] ?? 16)
             )
         } catch {
-            // Moves that go on keep their throttle.
+            // Moves that still run keep their throttle.
             if (try? await reassignments.running())?.isEmpty == true {
                 try? await throttle.restore()
             }
@@ -133,7 +133,7 @@ struct MoveRun {
         try await throttle.restore()
     }
 
-    /// Takes back the moves under way, and restores the throttle.
+    /// Cancels the moves under way, and restores the throttle.
     mutating func cancel() async throws {
         try await reassignments.alter(running.keys.sorted().map { ($0, nil) })
         try await drive(MoveQueue([], running: try await reassignments.running(), limit: 1))
@@ -187,7 +187,8 @@ struct MoveRun {
         return down.isEmpty ? text : "\(text); down: node \(abridged(down))"
     }
 
-    /// A move also ends when someone cancels it or gives it another target.
+    /// Checks that ended moves reached their targets: a move also ends when it is cancelled or gets
+    /// another target.
     private func check(_ ended: [TopicPartition: [Int32]]) async throws {
         guard !ended.isEmpty else { return }
         let topics = Set(ended.keys.map(\.topic)).sorted()

@@ -4,7 +4,8 @@ import JSONParsing
 import KafkaClient
 import Platform
 
-/// Sets Kafka's four throttle keys for the time of some moves, and restores what they were.
+/// Sets Kafka's four throttle keys for the duration of some moves, and restores their earlier
+/// values.
 ///
 /// The earlier values are saved to a file before anything is changed, so the next run restores them
 /// even after a kill. A key that someone else has changed since is left as it is.
@@ -23,12 +24,12 @@ struct MoveThrottle {
     private let path: String?
     private var changes: [Change] = []
 
-    /// Takes over what an interrupted run has left.
+    /// Loads the changes that an interrupted run has saved.
     init(clusterID: String, _ client: ClusterClient, _ context: CommandContext) throws {
         configs = ConfigValues(client: client)
         self.context = context
         let home = context.environment["HOME"].map { $0 + "/.local/state" }
-        // The id alone would not do: it is `cluster.name`, whose default many clusters keep.
+        // The id alone is not unique: it is `cluster.name`, whose default many clusters keep.
         let cluster = "\(clusterID)-\(client.bootstrap[0])".percentEncoded()
         path = (context.environment["XDG_STATE_HOME"] ?? home).map {
             "\($0)/chronik/throttle-\(cluster).json"
@@ -72,7 +73,8 @@ struct MoveThrottle {
         try await write(reachable, value)
     }
 
-    /// The keys of a Kafka broker that is down stay in the file, for a later run.
+    /// Restores the earlier values; the keys of a Kafka broker that is down stay in the file, for a
+    /// later run.
     mutating func restore() async throws {
         guard isSet else { return }
         // On Chronik this waits until the responding broker has every change.
@@ -95,7 +97,8 @@ struct MoveThrottle {
         if let path, context.platform.files.exists(path) { try context.platform.files.remove(path) }
     }
 
-    /// Returns once the values show, so that no later read takes a removed throttle for the operator's.
+    /// Returns once the values are visible, so that no later read mistakes a removed throttle for
+    /// the operator's.
     private func write(
         _ keys: [ConfigValues.Key],
         _ value: (ConfigValues.Key) -> String?

@@ -54,7 +54,7 @@ struct Reassignments {
         return partitions.sorted { $0.id < $1.id }
     }
 
-    /// Each partition's size on the node that has most of it; nodes that fail are left out.
+    /// The size of each partition's largest replica; nodes that fail are left out.
     func sizes(on nodes: [Int32]) async -> [TopicPartition: Int64] {
         await sizesByNode(nodes).values.reduce(into: [:]) { $0.merge($1, uniquingKeysWith: max) }
     }

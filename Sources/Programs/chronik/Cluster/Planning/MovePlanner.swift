@@ -2,8 +2,9 @@ import KafkaProtocol
 
 /// Plans reassignments; the same layout always gives the same plan.
 ///
-/// It weighs as `ReplicaPlacement` does for new partitions: racks first, then counts per node and
-/// per topic. That type cannot serve here, since it only adds partitions to a metadata image.
+/// It has the priorities that `ReplicaPlacement` has for new partitions: racks first, then counts
+/// per node and per topic. That type cannot be used here, since it only adds partitions to a
+/// metadata image.
 struct MovePlanner {
     /// Why a partition cannot leave the nodes that are decommissioned.
     enum Refusal: Error, Equatable {
@@ -70,7 +71,7 @@ struct MovePlanner {
         return loads
     }
 
-    /// The partition's other replicas in the rack of `node`.
+    /// The number of the partition's other replicas in the rack of `node`.
     private func rackMates(of node: Int32, in partition: Int, without replaced: Int32) -> Int {
         guard let rack = racks[node] else { return 0 }
         return partitions[partition].replicas.count { $0 != replaced && racks[$0] == rack }

@@ -12,16 +12,18 @@ struct NodeLoads {
     typealias Rule = (_ partition: Int, _ from: Int32, _ to: Int32) -> Bool
 
     private struct Load {
-        /// Every partition that was ever added; the rule passes over those that have left.
+        /// Every partition that was ever added; the rule skips those that have left.
         var partitions: [Int] = []
         var count = 0
         var byTopic: [Int: Int] = [:]
-        /// How far the search for a partition to give has come, by receiver.
+        /// The position of the search for a partition to give away, per receiver.
         var cursors: [Int32: (sweep: Int, position: Int)] = [:]
     }
 
-    /// By how much the giver must exceed the receiver in a partition's topic, in each sweep over
-    /// its partitions, so that topics are evened out first, and a plan takes linear time per node.
+    /// For each sweep over the giver's partitions, by how much it must exceed the receiver in a
+    /// partition's topic.
+    ///
+    /// This evens out topics first, and keeps a plan's time linear per node.
     private static let topicSurpluses = [2, 1, Int.min]
 
     private let nodes: [Int32]
@@ -53,11 +55,11 @@ struct NodeLoads {
         add(partition, to: new)
     }
 
-    /// Counts and returns the next step, or chain of steps; `nil` when the rule allows none.
+    /// Applies and returns the next step, or chain of steps; `nil` when the rule allows none.
     mutating func nextSteps(chained: Bool, canMove: Rule) -> [Step]? {
         var steps = search(chained: chained, canMove)
         if steps == nil {
-            // Later steps may have made possible what a cursor has passed.
+            // Later steps may have made a move possible that a cursor has already passed.
             for node in nodes { loads[node]?.cursors = [:] }
             steps = search(chained: chained, canMove)
         }
@@ -65,7 +67,7 @@ struct NodeLoads {
         return steps
     }
 
-    /// Breadth first, from the fullest node to the emptiest that it can reach.
+    /// Searches breadth first, from the fullest node to the emptiest that it can reach.
     private mutating func search(chained: Bool, _ canMove: Rule) -> [Step]? {
         let ascending = nodes.map { (count(on: $0), $0) }.sorted(by: <)
         for (most, source) in ascending.reversed() {

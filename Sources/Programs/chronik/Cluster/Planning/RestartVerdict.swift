@@ -3,9 +3,9 @@ import KafkaProtocol
 /// Whether every partition keeps taking `acks=all` writes while one node is stopped.
 enum RestartVerdict: Equatable {
     case safe
-    /// These depend on the node until their other replicas are in sync.
+    /// These partitions depend on the node until their other replicas are in sync.
     case notYet([TopicPartition])
-    /// These depend on each of their replicas, however long one waits.
+    /// These partitions always depend on each of their replicas, so waiting does not help.
     case interrupts([TopicPartition])
 
     struct Partition {
