@@ -1,9 +1,9 @@
 import Platform
 
 extension ServerConfiguration {
-    /// The secret of the admin server; `nil` when there is none.
+    /// The admin server's token; `nil` when there is none.
     ///
-    /// The first line of its file, so that `openssl rand -hex 32 > FILE` makes one.
+    /// It is the first line of its file, so that `openssl rand -hex 32 > FILE` makes one.
     package func readAdminToken() throws(ConfigurationError) -> String? {
         try readAdminToken { (path) throws(ConfigurationError) in try TextFile.read(path) }
     }
@@ -18,7 +18,7 @@ extension ServerConfiguration {
         } catch {
             throw ConfigurationError("admin.token.file: \(error.message)")
         }
-        // In bytes: "\r\n" is one character of a Swift string.
+        // Split as bytes, because "\r\n" is one character of a Swift string.
         let lines = text.utf8.split(
             separator: UInt8(ascii: "\n"),
             omittingEmptySubsequences: false

@@ -33,7 +33,7 @@ extension AuthorizationOptions {
         ]
     )
 
-    /// Semicolons separate them, as in Kafka, because a certificate's name has commas.
+    /// Semicolons separate principals, as in Kafka, because a certificate's name has commas.
     private static let principals = ValueType<[Principal]>(
         placeholder: "User:NAME;…",
         allowed: "principals such as User:admin, with semicolons between",

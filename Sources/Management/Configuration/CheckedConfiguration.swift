@@ -1,6 +1,6 @@
 import Platform
 
-/// What `--config-check` prints.
+/// The output of `--config-check`.
 enum CheckedConfiguration {
     /// A file that would give this configuration, each line with its origin.
     static func effective(
@@ -32,7 +32,7 @@ enum CheckedConfiguration {
         return text
     }
 
-    /// The nodes of a cluster; as a table of the file when they were one, else as a remark.
+    /// The nodes of a cluster: as TOML tables if the file gave them so, and otherwise as a comment.
     static func nodes(_ cluster: ClusterConfiguration, _ given: NodeEntries) -> String {
         if given.entries.isEmpty {
             let nodes = cluster.nodes.map { node in
@@ -56,7 +56,7 @@ enum CheckedConfiguration {
         return text
     }
 
-    /// In quotes where it continues another key: a TOML key cannot be both a value and a table.
+    /// Quotes a key that extends another key: a TOML key cannot be both a value and a table.
     private static func tomlKey(_ key: String) -> String {
         ServerSettings.names.contains { key.hasPrefix($0 + ".") } ? literal(key) : key
     }

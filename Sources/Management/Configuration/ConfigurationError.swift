@@ -1,6 +1,6 @@
 import Platform
 
-/// Why a program cannot start as it was told to: every problem found, one a line.
+/// All errors that keep a program from starting with its configuration, one per line.
 ///
 /// The caller prints ``message`` and exits with 78, `EX_CONFIG` of sysexits.h.
 package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
@@ -10,7 +10,7 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
 
     package init(_ errors: [String]) {
         precondition(!errors.isEmpty, "an error without a problem")
-        // They quote what was written, which may hold line breaks.
+        // Errors quote the user's input, which may hold line breaks.
         self.errors = errors.map(Logger.escapingControls)
     }
 

@@ -160,7 +160,8 @@ struct ConfigurationLayers {
             written = written.listItems[0]
         }
         let expanded = home.expanding(written)
-        // Release 0.1.0 took the path literally; starting in another would look like data loss.
+        // Release 0.1.0 took the path literally; starting in another directory would look like data
+        // loss.
         let isDataDirectory = given.setting.key == "data.dir"
         if expanded != given.value, !given.value.isEmpty,
             machine.exists(isDataDirectory ? given.value + "/meta.properties" : given.value)
@@ -183,7 +184,7 @@ struct ConfigurationLayers {
         return BitnamiImage(machine: machine).original(of: expanded) ?? expanded
     }
 
-    /// The listeners for clients among those given.
+    /// The given listeners, without the controller's.
     private mutating func listenerList(_ given: Assignment) throws(ConfigurationError) -> String {
         let (isBound, written) = (given.setting.key == "listen.addr", given.value.unquoted)
         guard written.contains("://") else {

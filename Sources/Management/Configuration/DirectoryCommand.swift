@@ -35,7 +35,7 @@ package struct DirectoryCommand: Sendable {
 
     package let action: Action
     package let printsJSON: Bool
-    /// The node's own, from the same file, variables and options as for a start.
+    /// The node's configuration, from the same file, variables and options as for a start.
     package let configuration: ServerConfiguration
     /// Whether the configuration names other nodes.
     package let hasPeers: Bool

@@ -63,7 +63,7 @@ package struct GroupOptions: Sendable {
         ]
     )
 
-    /// The value, the minimum and the maximum of each.
+    /// The settings for the value, the minimum and the maximum of each bounded setting.
     static func boundedSettings(of family: BoundedGroupSetting.Family) -> [Setting] {
         BoundedGroupSetting.all(of: family).flatMap { setting -> [Setting] in
             let isTime = setting.suffix.hasSuffix(".ms")

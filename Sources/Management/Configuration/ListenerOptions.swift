@@ -15,7 +15,7 @@ package struct ListenerOptions: Sendable {
         protocols?.first { $0.name == name }?.securityProtocol ?? SecurityProtocol(rawValue: name)
     }
 
-    /// An advertised address without a name is that of the only listener, or of PLAINTEXT.
+    /// An advertised address without a name belongs to the only listener, or to PLAINTEXT.
     func listenerName(of advertised: ListenerAddress) -> String {
         advertised.name ?? (addresses.count == 1 ? addresses[0] : advertised).effectiveName
     }
@@ -24,7 +24,8 @@ package struct ListenerOptions: Sendable {
         advertised?.first { listenerName(of: $0) == name }?.address
     }
 
-    /// The machine's own name for a listener on all interfaces, unless another was given.
+    /// A listener's advertised address; for one on all interfaces, the machine's name unless
+    /// another was given.
     func advertised(for listener: ListenerAddress) -> SocketAddress {
         var address = givenAdvertised(for: listener.effectiveName) ?? listener.address
         if address.port == 0 { address.port = listener.address.port }
@@ -34,7 +35,7 @@ package struct ListenerOptions: Sendable {
         return address
     }
 
-    /// Puts the port that is listened on where an advertised address has 0.
+    /// Replaces port 0 in an advertised address with the listener's port.
     mutating func completeAdvertisedPorts() {
         advertised = advertised?.map { item in
             var item = item

@@ -1,16 +1,17 @@
 import Glibc
 import Platform
 
-/// What a configuration takes from outside the command line; tests stand in for it.
+/// The inputs of a configuration besides the command line; tests replace them.
 struct Machine {
     let environment: [String: String]
-    /// Of the process's control group.
+    /// The memory limit of the process's control group.
     let memoryLimit: Int?
     let readFile: (String) throws(ConfigurationError) -> String
     /// The IP addresses of a host name.
     var addresses: (String) -> [String] = { _ in [] }
 
-    /// Also if it is no text, or not readable by this user: it must not pass for absent.
+    /// Also true for a file that is not text or not readable by this user, which must not look
+    /// absent.
     func exists(_ path: String) -> Bool {
         do {
             _ = try readFile(path)
@@ -22,12 +23,12 @@ struct Machine {
 
     func hasData(in directory: String) -> Bool { exists(directory + "/meta.properties") }
 
-    /// An empty variable is not set.
+    /// An empty variable counts as unset.
     func variable(_ name: String) -> String? {
         environment[name].map(\.unquoted).flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    /// Of a file that may be binary.
+    /// Reads a file that may be binary.
     func readBytes(_ path: String) throws(ConfigurationError) -> [UInt8] {
         do {
             return Array(try readFile(path).utf8)

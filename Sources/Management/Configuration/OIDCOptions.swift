@@ -134,7 +134,8 @@ package struct OIDCOptions: Equatable, Sendable {
         form: .list
     )
 
-    /// Without both, the provider's tokens for any other service would be accepted.
+    /// Requires an issuer and an audience, or the provider's tokens for any other service would be
+    /// accepted.
     fileprivate var errors: [String] {
         guard keySet != nil else { return [] }
         let missing = [("issuer", issuer == nil), ("audience", audiences == nil)].filter(\.1)

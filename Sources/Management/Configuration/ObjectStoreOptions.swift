@@ -308,7 +308,7 @@ extension ValueType<S3Options.CredentialService> {
 }
 
 extension ValueType<Int> {
-    /// With Kafka's -2, which stands for another setting's value.
+    /// The same type with Kafka's -2, which stands for another setting's value.
     fileprivate func inheriting(_ other: String) -> Self {
         Self(
             placeholder: placeholder,

@@ -121,7 +121,7 @@ struct PortExposure: ExposureCheck {
             && listeners.contains { !$0.address.isLoopback }
     }
 
-    /// The bound address counts, not the advertised one; a standalone node has none.
+    /// Uses the bound address, not the advertised one; a standalone node has none.
     private var openRaftAddress: SocketAddress? {
         unguardedRaftAddress.flatMap { $0.isLoopback ? nil : $0 }
     }

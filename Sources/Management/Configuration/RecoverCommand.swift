@@ -1,6 +1,6 @@
 import Arguments
 
-/// `recover`: lets the stopped survivors of a lost majority go on by themselves.
+/// `recover`: lets the stopped survivors of a lost majority continue by themselves.
 package struct RecoverCommand: Sendable {
     private static let save = Option(
         "--save",
@@ -34,7 +34,7 @@ package struct RecoverCommand: Sendable {
         parameters: [ServerCommands.dataDirectory, save, with, reset, apply]
     )
 
-    /// The node's own, from the same file, variables and options as for a start.
+    /// The node's configuration, from the same file, variables and options as for a start.
     package let configuration: ServerConfiguration
     package let savePath: String?
     package let stateFiles: [String]
@@ -47,7 +47,7 @@ package struct RecoverCommand: Sendable {
     ) throws(ConfigurationError) {
         self.configuration = configuration
         savePath = arguments[Self.save]
-        // Every --with counts: a survivor that was passed over would be removed for good.
+        // Every --with is used: a survivor that was skipped would be removed permanently.
         stateFiles = arguments.entries.filter { $0.name == Self.with.spec.name }
             .flatMap { $0.text.split(separator: ",").map(String.init) }
         resetsLostPartitions = arguments[Self.reset]

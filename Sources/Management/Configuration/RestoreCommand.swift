@@ -36,7 +36,7 @@ package struct RestoreCommand: Sendable {
     )
 
     package let action: Action
-    /// The node's own, from the same file, variables and options as for a start.
+    /// The node's configuration, from the same file, variables and options as for a start.
     package let configuration: ServerConfiguration
 
     init(

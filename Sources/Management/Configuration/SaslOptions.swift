@@ -3,8 +3,8 @@ import Security
 
 /// The settings of SASL, each of which a listener may override.
 struct SaslOptions: Sendable {
-    /// Any names: they are checked only where a listener uses them, so that a Kafka file which
-    /// names GSSAPI beside plaintext listeners starts.
+    /// Any names are accepted here and checked only where a listener uses them, so that a Kafka
+    /// file which names GSSAPI beside plaintext listeners starts.
     var mechanisms = SaslSettings().mechanisms.map(\.rawValue)
     var maxSessionMilliseconds = SaslSettings().maxSessionMilliseconds
     var maxReceiveBytes = SaslSettings().maxReceiveBytes

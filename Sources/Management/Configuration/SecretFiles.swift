@@ -34,7 +34,7 @@ extension ServerConfiguration {
         try readBootstrapUser(TextFile.read)
     }
 
-    /// Those of `bootstrap.users.jaas.config`.
+    /// The users of `bootstrap.users.jaas.config`.
     package func firstUsers() throws(ConfigurationError) -> [(name: String, password: [UInt8])] {
         guard let firstUsersJaas else { return [] }
         do throws(ConfigurationError) {
@@ -107,7 +107,7 @@ extension ServerConfiguration {
         return key
     }
 
-    /// What is wrong with those files.
+    /// The errors in the secret files.
     func secretFileErrors(_ readFile: (String) throws(ConfigurationError) -> String) -> [String] {
         var errors: [String] = []
         do { _ = try readBootstrapUser(readFile) } catch { errors += error.errors }

@@ -75,7 +75,8 @@ enum ServerCommands {
         (scope: $0.scope, section: CommandSpec.Section($0.heading, $0.settings.map(option)))
     }
 
-    /// Its value is checked later, like those of the file and the environment.
+    /// The option of a setting; its value is checked later, like those of the file and the
+    /// environment.
     private static func option(_ setting: Setting) -> ParameterSpec {
         let help = setting.help + (setting.defaultText.map { " [\($0)]" } ?? "")
         var spec = ParameterSpec(setting.option, setting.isFlag ? .optionalValue : .option, help)

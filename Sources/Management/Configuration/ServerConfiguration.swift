@@ -7,7 +7,7 @@ import ServerDefaults
 ///
 /// ``ServerSettings`` has the key, syntax, range and help of each.
 package struct ServerConfiguration: Sendable {
-    // Options that the node holds as they are.
+    // Options that the node uses unchanged.
     package var broker = BrokerOptions()
     package var connection = ConnectionOptions()
     package var groups = GroupCoordinatorOptions()
@@ -192,7 +192,7 @@ extension SocketAddress {
 /// Where a value was set; later cases win over earlier ones.
 package enum ValueOrigin: Sendable, Equatable, CustomStringConvertible {
     case defaults(String, line: Int)
-    /// Found where one of Kafka's images has it.
+    /// Found at a path that one of Kafka's images uses.
     case volume
     case file(String, line: Int)
     case environment(String)

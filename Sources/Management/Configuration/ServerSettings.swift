@@ -24,7 +24,7 @@ package enum ServerSettings {
         groups.filter { $0.scope == .cluster }.flatMap(\.settings).map(\.key)
     )
 
-    /// By key or alias, which may have a listener's prefix.
+    /// Looks up a setting by key or alias, which may have a listener's prefix.
     package static func named(_ name: String) -> Setting? {
         byName[name] ?? ListenerOverride.setting(named: name)
     }

@@ -21,7 +21,7 @@ package struct Setting: Sendable {
     package let isSecret: Bool
     /// The value as text, or `nil` when it has none.
     package let text: @Sendable (ServerConfiguration) -> String?
-    /// The same with numbers bare, as Kafka's tools write them.
+    /// The value as text with bare numbers, as Kafka's tools write them.
     package let plainText: @Sendable (ServerConfiguration) -> String?
     /// Sets the value; false when the text is not allowed.
     let set: @Sendable (inout ServerConfiguration, String) -> Bool

@@ -3,9 +3,9 @@ import KeyStores
 import PrincipalMapping
 import Security
 
-/// What is wrong with the TLS of a configuration's listeners, and what will surprise.
+/// Finds the errors and warnings in the TLS settings of a configuration's listeners.
 struct TLSChecks {
-    /// For Kafka's keys that are no settings here.
+    /// Remedies for Kafka's keys that are not settings here.
     static let remedies: [(key: String, remedy: String)] = [
         ("ssl.protocol", "remove it, or set ssl.enabled.protocols")
     ]
@@ -159,7 +159,7 @@ struct TLSChecks {
         }
     }
 
-    /// Whoever sets these believes that a listener is protected.
+    /// Warns of unused TLS settings, since they suggest that a listener is protected.
     private mutating func warnOfUnused(_ configuration: ServerConfiguration) {
         let unused = configuration.unusedKeys(of: TLSOptions.settings, uses: \.usesTLS)
         guard !unused.isEmpty else { return }

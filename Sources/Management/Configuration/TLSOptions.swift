@@ -162,7 +162,7 @@ package struct TLSOptions: Sendable {
         )
     }
 
-    /// `nil` for a value that is none of them.
+    /// `nil` for an unknown value.
     var knownClientAuthentication: ListenerTLSSettings.ClientAuthentication? {
         .init(rawValue: clientAuthentication?.lowercased() ?? "none")
     }
@@ -194,7 +194,7 @@ extension ServerConfiguration {
 
     func stores(of listener: String) -> KeyStoreOptions { forListener(listener).tls.stores }
 
-    /// Those in use: of the listeners with TLS, and of `raft.tls.listener`.
+    /// The stores in use: those of the listeners with TLS, and of `raft.tls.listener`.
     package var storesByListener: [String: KeyStoreOptions] {
         var names = Set(listeners.filter(\.securityProtocol.usesTLS).map(\.name))
         if let name = cluster.tlsListener { names.insert(name) }

@@ -4,8 +4,8 @@ import ServerDefaults
 
 /// `chronik-server try`: a standalone node whose console and registry need no login.
 ///
-/// Its admin port may be open because it guards nothing that the Kafka listener does not give away.
-/// So whatever would make a node worth a login is refused; the broker checks the data directory.
+/// Its admin port may be open because it guards nothing that the Kafka listener does not expose. So
+/// every setting that would call for a login is refused; the broker checks the data directory.
 struct TrialMode: ExposureCheck {
     private static let adminPort: UInt16 = 9644
     private static let registryPort: UInt16 = 8081

@@ -1,6 +1,6 @@
 import Platform
 
-/// What is done with the text of a value before its type parses it.
+/// How the text of a value is preprocessed before its type parses it.
 enum ValueForm: Sendable {
     case single
     /// Items with commas between; an array or a repeated option gives them too.
@@ -18,9 +18,9 @@ package struct ValueType<Value: Sendable>: Sendable {
     /// The allowed values, as a phrase that follows "expected".
     package let allowed: String
     package let parse: @Sendable (String) -> Value?
-    /// As people write it, with units.
+    /// Formats a value as people write it, with units.
     package let text: @Sendable (Value) -> String
-    /// As Kafka's tools write it: numbers bare.
+    /// Formats a value as Kafka's tools write it, with bare numbers.
     package let plain: @Sendable (Value) -> String
     let form: ValueForm
 
@@ -77,7 +77,7 @@ extension ValueType where Value: FixedWidthInteger {
         )
     }
 
-    /// A count for which a negative number is no special case.
+    /// A number for which a negative value has no special meaning.
     package static func level(_ range: ClosedRange<Int>) -> Self {
         Self(
             placeholder: "N",
@@ -87,9 +87,9 @@ extension ValueType where Value: FixedWidthInteger {
         )
     }
 
-    /// Time, kept in milliseconds; a bare number and `range` count in `unit`.
+    /// A duration, kept in milliseconds; a bare number and `range` count in `unit`.
     ///
-    /// A lower bound of -1 says that -1 stands for "no limit". A bound of 1 means "more than none".
+    /// A lower bound of -1 says that -1 stands for "no limit". A bound of 1 means "more than zero".
     package static func duration(_ unit: TimeUnit, _ range: ClosedRange<Int>) -> Self {
         let least = range.lowerBound == 1 ? 1 : max(0, range.lowerBound) * unit.rawValue
         let allowed = least...range.upperBound * unit.rawValue
@@ -201,7 +201,7 @@ extension ValueType<Logger.Level> {
         placeholder: Logger.Level.allCases.map { "\($0)" }.joined(separator: "|"),
         allowed: "one of \(Logger.Level.allCases.map { "\($0)" }.joined(separator: ", "))",
         parse: { text in
-            // Log4j's names for two of them.
+            // Log4j's names for two of the levels.
             let name = text.lowercased()
             return Logger.Level(name: ["warn": "warning", "fatal": "error"][name] ?? name)
         },

@@ -15,7 +15,7 @@ package struct ClusterConfiguration: Sendable {
     package var name: String
     package var nodeID: Int
     package var rack: String?
-    /// All nodes, this one among them, by id.
+    /// All nodes, including this one, sorted by id.
     package var nodes: [Node]
 
     package var kafkaListenAddress: SocketAddress
@@ -29,6 +29,6 @@ package struct ClusterConfiguration: Sendable {
     /// The values of all settings.
     package var server: ServerConfiguration
 
-    /// The other nodes, by id.
+    /// The other nodes, sorted by id.
     package var peers: [Node] { nodes.filter { $0.id != nodeID } }
 }

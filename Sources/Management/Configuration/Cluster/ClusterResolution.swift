@@ -333,7 +333,8 @@ struct ClusterResolution {
         }
     }
 
-    /// In Kafka one of two replicas can continue alone; here a partition needs a majority.
+    /// Warns of too few replicas: in Kafka one of two can continue alone, but here a partition
+    /// needs a majority.
     private mutating func warnOfFewReplicas() {
         let factor = configuration.cluster.defaultReplicationFactor ?? 3
         if factor == 2 {

@@ -1,6 +1,6 @@
 import Platform
 
-/// The `[[nodes]]` of a configuration file: who the cluster is made of.
+/// The `[[nodes]]` of a configuration file: the members of the cluster.
 ///
 /// | key | means |
 /// |---|---|
@@ -25,7 +25,7 @@ struct NodeEntries {
         var advertisedRaftAddress: Located<SocketAddress>?
         var rack: Located<String>?
 
-        /// Where others reach it.
+        /// The address at which other nodes reach this one.
         var reachedAt: Located<SocketAddress>? { advertisedRaftAddress ?? raftAddress }
         var clientsReachAt: Located<SocketAddress>? { advertisedKafkaAddress ?? kafkaAddress }
     }
@@ -37,7 +37,7 @@ struct NodeEntries {
     private(set) var entries: [Entry] = []
     private(set) var errors: [String] = []
 
-    /// Takes `nodes[2].id` and its like; false when the key is no part of a node.
+    /// Reads a key such as `nodes[2].id`; false if the key does not belong to a node.
     mutating func take(_ entry: ConfigurationFile.Entry, path: String) -> Bool {
         guard
             entry.key == "nodes" || entry.key.hasPrefix("nodes[")
@@ -97,7 +97,7 @@ struct NodeEntries {
         return nil
     }
 
-    /// What is missing from an entry, or could not be used by any node.
+    /// Errors for missing keys, and for addresses that no node could use.
     func shortcomings() -> [String] {
         var found: [String] = []
         for entry in entries {

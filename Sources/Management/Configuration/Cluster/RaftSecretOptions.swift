@@ -14,10 +14,10 @@ package struct RaftSecretOptions: Sendable {
 
     package var file: String?
     var required: Bool?
-    /// Only without a file.
+    /// Set only if there is no secret file.
     var password: NodePassword.Verdict?
 
-    /// The listener whose password stands in for the file.
+    /// The listener whose password replaces the file.
     package var passwordListener: String? {
         guard case .used(let login) = password else { return nil }
         return login.listener
@@ -40,7 +40,7 @@ package struct RaftSecretOptions: Sendable {
         ),
     ]
 
-    /// Whether nobody gets in without a secret.
+    /// Whether a node without a secret is refused.
     package var isRequired: Bool { isSet && required != false }
 
     /// The secrets in the file, or the one derived from the password; none without either.

@@ -1,6 +1,6 @@
 import Platform
 
-/// What the start scripts of Apache's and Confluent's images make of their variables.
+/// Interprets variables as the start scripts of Apache's and Confluent's images do.
 struct ApacheImage {
     private static let secrets = "/etc/kafka/secrets/"
     private static let advertisedVariable = "KAFKA_ADVERTISED_LISTENERS"
@@ -23,7 +23,7 @@ struct ApacheImage {
     /// The stores and their passwords.
     ///
     /// The scripts read these variables only for a listener whose name ends in SSL, and then prefer
-    /// them to Kafka's keys. Otherwise they stand in for keys that `others` do not have.
+    /// them to Kafka's keys. Otherwise the variables only fill in keys that `others` do not have.
     func stores(over others: [SettingSource]) -> SettingSource {
         var source = SettingSource(dialect: .kafka)
         let usesTLS = machine.variable(Self.advertisedVariable)?.contains("SSL://") == true
@@ -40,7 +40,8 @@ struct ApacheImage {
             } else if let password = try? machine.readFile(path) {
                 if !password.trimmed.isEmpty { source.add(key, password, variable: variable) }
             } else {
-                // Not quoted: the password itself is a common mistake here.
+                // The value is not quoted, because giving the password itself is a common mistake
+                // here.
                 source.errors.append(
                     "\(variable) names no readable file; expected the name of a file in "
                         + "\(Self.secrets) that holds the password"

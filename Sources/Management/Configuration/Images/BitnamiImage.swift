@@ -1,12 +1,12 @@
 import Platform
 import Security
 
-/// What the start scripts of Bitnami's image make of its variables and mounted files.
+/// Interprets variables and mounted files as the start scripts of Bitnami's image do.
 struct BitnamiImage {
     /// While this file is mounted, the image takes no setting from a variable.
     static let exclusiveFile = "/bitnami/kafka/config/server.properties"
 
-    /// Its older names of variables, without the prefix.
+    /// The image's older names of variables, without the prefix.
     static let renamed: [Substring: Substring] = [
         "LOGS_DIRS": "LOG_DIRS", "SEGMENT_BYTES": "LOG_SEGMENT_BYTES",
         "MAX_MESSAGE_BYTES": "MESSAGE_MAX_BYTES",
@@ -52,7 +52,7 @@ struct BitnamiImage {
         }
     }
 
-    /// The image's default, which has PLAIN too.
+    /// The image's default mechanisms, which include PLAIN.
     func mechanisms(for configuration: ServerConfiguration) -> SettingSource {
         var source = SettingSource(dialect: .kafka)
         guard isRecognized, configuration.listeners.contains(where: \.securityProtocol.usesSASL),
@@ -81,7 +81,7 @@ struct BitnamiImage {
         return image.source
     }
 
-    /// What the image has a node log in to the others with; never its public default.
+    /// The login that the image gives a node for the other nodes; never the image's public default.
     func nodeLogin(isController: Bool) -> (user: String, password: String)? {
         var image = self
         let prefix = isController ? "KAFKA_CONTROLLER_" : "KAFKA_INTER_BROKER_"
@@ -143,12 +143,13 @@ struct BitnamiImage {
                 source.add("ssl.\(part).password", password, variable: "KAFKA_CERTIFICATE_PASSWORD")
             }
         }
-        // Unlike Kafka, the image demands clients' certificates unless it is told otherwise.
+        // Unlike Kafka, the image requires client certificates by default.
         if let asked = value(of: "KAFKA_TLS_CLIENT_AUTH") {
             source.add("ssl.client.auth", asked, variable: "KAFKA_TLS_CLIENT_AUTH")
         } else if keyStore != nil, listeners.contains(where: { $0.securityProtocol == .ssl }) {
             source.add("ssl.client.auth", "required", name: "ssl.client.auth", origin: .volume)
-            // Older images do so only for listeners with certain names, and nothing tells their age.
+            // Older images do so only for listeners with certain names, and the image's version is
+            // unknown.
             if !configuration.isGiven("ssl.client.auth") {
                 source.warnings.append(
                     "with Bitnami's stores, clients of SSL listeners need a certificate by default; "
@@ -156,7 +157,7 @@ struct BitnamiImage {
                 )
             }
         }
-        // Also for a name that no listener has, which is then refused.
+        // Includes names that no listener has, which are then refused.
         for variable in machine.environment.keys.sorted() {
             guard let name = Self.listener(ofClientAuth: variable),
                 let asked = machine.variable(variable)

@@ -1,6 +1,7 @@
 import Platform
 
-/// Where a container finds the image's defaults, and what was mounted for one of Kafka's images.
+/// Finds the image's defaults in a container, and the files and volumes mounted for one of Kafka's
+/// images.
 struct ImageLayout {
     static let defaultsVariable = "CHRONIK_DEFAULTS_FILE"
 
@@ -11,7 +12,7 @@ struct ImageLayout {
         "/etc/kafka/docker/server.properties",
     ]
 
-    /// Each with the mount points that make it outlive the container.
+    /// Each data directory with the mount points that make it outlive the container.
     private static let dataDirectories: [(path: String, mounts: [Substring])] = [
         ("/var/lib/kafka/data", ["/var/lib/kafka/data", "/var/lib/kafka"]),
         ("/bitnami/kafka/data", ["/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"]),
@@ -59,7 +60,10 @@ struct ImageLayout {
         return sources.contains { $0.assignments.contains { keys.contains($0.setting.key) } }
     }
 
-    /// The image of 0.2.0 overrode files and Kafka's variables, so a leftover one may point elsewhere.
+    /// An error if `data.dir` points away from existing data.
+    ///
+    /// The image of 0.2.0 overrode files and Kafka's variables, so a leftover setting may point
+    /// elsewhere.
     func abandonedDataError(for configuration: ServerConfiguration) -> String? {
         guard let origin = configuration.origins["data.dir"],
             let own = defaults.assignment(for: "data.dir")?.value.unquoted,
@@ -71,7 +75,9 @@ struct ImageLayout {
             + "\(own) has; remove that setting, or choose one with CHRONIK_DATA_DIR"
     }
 
-    /// The image of 0.2.0 ignored Kafka's variables, and a leftover retention would delete records.
+    /// An error if it is undecided whether Kafka's variables apply.
+    ///
+    /// The image of 0.2.0 ignored them, and a leftover retention would delete records.
     func undecidedVariablesError(for configuration: ServerConfiguration) -> String? {
         let directory = configuration.dataDirectory
         let lines = ((try? machine.readFile(directory + "/meta.properties")) ?? "")
@@ -84,7 +90,8 @@ struct ImageLayout {
             + "variables; set CHRONIK_KAFKA_ENV_ENABLE to true to apply them, or to false"
     }
 
-    /// The data directory on a volume that was mounted for Kafka; one in use comes first.
+    /// The data directory on a volume that was mounted for Kafka; a directory with data is
+    /// preferred.
     func volume(for configuration: ServerConfiguration) -> SettingSource {
         var source = SettingSource(dialect: .chronik)
         guard !configuration.isGiven("data.dir") else { return source }

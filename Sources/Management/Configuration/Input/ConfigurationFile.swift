@@ -6,7 +6,7 @@ package struct ConfigurationFile {
         package let line: Int
     }
 
-    /// Parts of one dotted key, and arrays or inline tables inside each other.
+    /// The limit on the parts of a dotted key, and on the nesting of arrays and inline tables.
     static let maxDepth = 16
     static let maxKeyBytes = 256
     static let maxEntries = 4096
@@ -28,7 +28,7 @@ package struct ConfigurationFile {
         }
     }
 
-    /// Also `server.properties.template` and its like.
+    /// Whether a path names a properties file, including names like `server.properties.template`.
     static func isProperties(_ path: String) -> Bool {
         let parts = path.split(separator: "/").last?.lowercased().split(separator: ".") ?? []
         return parts.contains("properties") && parts.last != "toml"

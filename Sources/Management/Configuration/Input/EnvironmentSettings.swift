@@ -2,17 +2,18 @@ import Platform
 
 /// The settings among the environment variables.
 ///
-/// An empty variable is one that is not set: Compose passes unset variables on that way.
+/// An empty variable counts as unset, because Compose passes unset variables on that way.
 struct EnvironmentSettings {
     static let fileVariable = "CHRONIK_CONFIG"
     /// The older name of metadata.acks, which is a flag.
     private static let metadataVariable = "CHRONIK_USE_METADATA_WAL"
 
-    /// Those of the `chronik` command, which a shell may export for both programs.
+    /// The variables of the `chronik` command, which a shell may export for both programs.
     private static let commandVariables =
         ConnectionKey.allCases.map(\.variable) + [ConnectionKey.profileVariable]
 
-    /// Those of Kafka's start scripts and of the JVM; no key of `server.properties` is behind them.
+    /// The variables of Kafka's start scripts and of the JVM, which match no key of
+    /// `server.properties`.
     private static let launcherVariables = [
         "HOME", "DIR", "VERSION", "DEBUG", "OPTS", "HEAP_", "JVM_", "JMX_", "GC_", "LOG4J_",
         "TOOLS_",
@@ -27,9 +28,9 @@ struct EnvironmentSettings {
 
     /// The `CHRONIK_*` variables.
     private(set) var chronik = SettingSource(dialect: .chronik)
-    /// The `KAFKA_*` variables, which count only with `kafka.env.enable`.
+    /// The `KAFKA_*` variables, which apply only with `kafka.env.enable`.
     private(set) var kafka = SettingSource(dialect: .kafka)
-    /// Those that only an image's start script understands.
+    /// The variables that only an image's start script understands.
     private var imageVariables: [String] = []
     private var renames: [String] = []
 
@@ -41,7 +42,7 @@ struct EnvironmentSettings {
         }
     }
 
-    /// What to say while the `KAFKA_*` variables do not count.
+    /// The warnings for when the `KAFKA_*` variables are ignored.
     var ignoredKafkaWarnings: [String] {
         var found: [String] = []
         if !renames.isEmpty {
@@ -59,14 +60,14 @@ struct EnvironmentSettings {
         return found + KafkaOnlyKeys(kafka.kafkaOnlyKeys).ignoredWarnings
     }
 
-    /// Whether Kubernetes set it, as it does in every pod beside a Service of that name.
+    /// Whether Kubernetes set the variable, as it does in every pod beside a Service of that name.
     private static func isOfService(_ name: String, _ value: String) -> Bool {
         name.hasSuffix("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
             || (name.contains("_PORT") && (value.hasPrefix("tcp://") || value.hasPrefix("udp://")))
             || ["_TCP_", "_UDP_"].contains { name.contains("_PORT_") && name.contains($0) }
     }
 
-    /// By the name of its variable without the prefix.
+    /// Looks up a setting by the name of its variable without the prefix.
     private static func setting(of name: Substring) -> Setting? {
         byName["CHRONIK_" + name] ?? ListenerOverride.setting(ofVariable: name)
     }
@@ -79,7 +80,7 @@ struct EnvironmentSettings {
         } else if name == Self.metadataVariable {
             readMetadataVariable(value)
         } else if Self.commandVariables.contains(name) {
-            // Not silently: CHRONIK_TLS or CHRONIK_ADMIN_TOKEN may be meant to secure the server.
+            // Warns, because CHRONIK_TLS or CHRONIK_ADMIN_TOKEN may be meant to secure the server.
             chronik.warnings.append("\(name) is for the chronik command; the server ignores it")
         } else if name != Self.fileVariable, name != ImageLayout.defaultsVariable {
             let known = Self.byName.keys.sorted() + [Self.fileVariable, Self.metadataVariable]
@@ -131,7 +132,8 @@ struct EnvironmentSettings {
                 if ServerSettings.named(line.key) != nil {
                     kafka.add(line.key, line.value, variable: name)
                 } else if line.key.contains(".") {
-                    // No others, whose names are printed: they may be lines of a private key.
+                    // Only dotted keys: names are printed, and other lines may be part of a private
+                    // key.
                     kafka.kafkaOnlyKeys.append(
                         KafkaOnlyKey(
                             key: line.key,

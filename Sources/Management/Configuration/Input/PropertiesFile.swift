@@ -26,14 +26,15 @@ enum PropertiesFile {
             guard key.utf8.count <= ConfigurationFile.maxKeyBytes else {
                 throw ConfigurationFile.keyTooLong(path, line: number)
             }
-            // Both would make every key after them an unknown one, which is only a warning here.
+            // A TOML table or a NUL would make the following keys unknown, which is only a warning
+            // here.
             guard !key.hasPrefix("["), !key.utf8.contains(0) else {
                 throw ConfigurationError(
                     "\(path):\(number): not a properties file; expected KEY=VALUE lines in UTF-8, "
                         + "or TOML in a file whose name ends in .toml"
                 )
             }
-            // Word processors and web pages leave spaces that Java does not know.
+            // Word processors and web pages leave Unicode spaces that Java does not trim.
             let name = key.trimmed
             if name.isEmpty && value.trimmed.isEmpty { continue }
             entries.append(.init(key: name, value: value, line: number))
@@ -45,7 +46,8 @@ enum PropertiesFile {
         byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") || byte == 0x0c
     }
 
-    /// Without comments and blank lines, continued lines joined under the number of the first.
+    /// The lines without comments and blank ones; continued lines are joined under the first one's
+    /// number.
     private static func logicalLines(_ text: String) -> [(number: Int, bytes: [UInt8])] {
         var lines: [(number: Int, bytes: [UInt8])] = []
         var isContinued = false
@@ -80,7 +82,7 @@ enum PropertiesFile {
 
     /// `nil` for a malformed `\u`.
     private static func unescaped(_ bytes: ArraySlice<UInt8>) -> String? {
-        // In UTF-16, since a character beyond it is written as two escapes.
+        // Works in UTF-16, since a character beyond the BMP is written as two escapes.
         var rest = Array(String(decoding: bytes, as: UTF8.self).utf16)[...]
         var units: [UInt16] = []
         while let unit = rest.popFirst() {

@@ -6,7 +6,7 @@ enum Redaction {
         "pass", "secret", "jaas", "key", "token", "credential", "auth",
     ]
 
-    /// For a name that is no known setting: a misspelled one, or one of Kafka's.
+    /// Guesses from a name that is not a known setting, such as a misspelled one or one of Kafka's.
     static func suggestsSecret(_ name: some StringProtocol) -> Bool {
         let name = name.lowercased()
         return secretWords.contains { name.contains($0) }

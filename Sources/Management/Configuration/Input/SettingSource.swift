@@ -8,19 +8,20 @@ struct Assignment {
     var value: String
     let origin: ValueOrigin
 
-    /// The name with its place, to begin a message with.
+    /// The name with its origin, for the start of a message.
     var subject: String { if case .file = origin { "\(origin): \(name)" } else { name } }
 }
 
-/// What one place says: the file, the `KAFKA_*` or `CHRONIK_*` variables, or the command line.
+/// The values from one source: the file, the `KAFKA_*` or `CHRONIK_*` variables, or the command
+/// line.
 struct SettingSource {
-    /// Kafka's sources may hold keys that are no settings here; in ours those are mistakes.
+    /// Kafka's sources may hold keys that are not settings here; in ours those are errors.
     enum Dialect { case chronik, kafka }
 
     let dialect: Dialect
     private(set) var assignments: [Assignment] = []
     var kafkaOnlyKeys: [KafkaOnlyKey] = []
-    /// Keys of Kafka that its assignments were derived from, and that are therefore not ignored.
+    /// Kafka's keys that the assignments were derived from, and that are therefore not ignored.
     var usedKeys: [String] = []
     var nodes = NodeEntries()
     var errors: [String] = []
@@ -28,7 +29,7 @@ struct SettingSource {
 
     init(dialect: Dialect) { self.dialect = dialect }
 
-    /// Of repeated options the last wins, but those of a list add up.
+    /// The last of repeated options wins, but the values of a list setting add up.
     init(options: [Assignment]) {
         dialect = .chronik
         for var option in options {
@@ -48,7 +49,7 @@ struct SettingSource {
             if nodes.take(entry, path: file.path) { continue }
             let origin = ValueOrigin.file(file.path, line: entry.line)
             if let setting = ServerSettings.named(entry.key) {
-                // Kafka's templates leave what is optional empty.
+                // Kafka's templates leave optional values empty.
                 if dialect == .kafka, entry.value.trimmed.isEmpty,
                     setting.defaultText == nil || setting.isPerListener
                 {
@@ -79,10 +80,10 @@ struct SettingSource {
         errors += nodes.errors
     }
 
-    /// The one that counts.
+    /// The effective assignment of a key.
     func assignment(for key: String) -> Assignment? { assignments.last { $0.setting.key == key } }
 
-    /// By key or alias.
+    /// Adds a value by its setting's key or alias.
     mutating func add(_ key: String, _ value: String, name: String, origin: ValueOrigin) {
         guard let setting = ServerSettings.named(key) else {
             errors.append("\(origin): unknown setting \(key)")
@@ -95,7 +96,7 @@ struct SettingSource {
         add(key, value, name: variable, origin: .environment(variable))
     }
 
-    /// Settles what happens when the setting is given already, under this name or another.
+    /// Adds an assignment, and resolves a conflict if the setting is already given under any name.
     mutating func add(_ new: Assignment) {
         if dialect == .kafka, KafkaValues.isUnset(new.value, for: new.setting.key) { return }
         guard let index = assignments.firstIndex(where: { $0.setting.key == new.setting.key })

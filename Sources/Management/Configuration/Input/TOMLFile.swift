@@ -34,7 +34,7 @@ package enum TOMLFile {
         default:
             let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
             let source = lines.indices.contains(line - 1) ? lines[line - 1] : ""
-            // It may be a Kafka file under another name, and those hold passwords too.
+            // The file may be a Kafka file under another name, and those hold passwords too.
             let isSecret =
                 Redaction.suggestsSecret(source.prefix { $0 != "=" })
                 || Redaction.isURLWithSecret(source)

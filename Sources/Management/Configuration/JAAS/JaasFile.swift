@@ -5,7 +5,7 @@ struct JaasFile: Sendable {
     private static let option = "-Djava.security.auth.login.config="
 
     let path: String
-    /// An error counts only where a listener needs the file.
+    /// An error is reported only if a listener needs the file.
     private var sections: Result<[String: [LoginModule]], ConfigurationError> = .success([:])
 
     init(path: String) { self.path = path }
@@ -31,7 +31,7 @@ struct JaasFile: Sendable {
         }
     }
 
-    /// Those of the first of these sections that has any.
+    /// The modules of the first of these sections that has any.
     func modules(of names: String...) throws(ConfigurationError) -> [LoginModule]? {
         let sections = try sections.get()
         return names.compactMap { sections[$0] }.first { !$0.isEmpty }

@@ -4,7 +4,7 @@
 ///     module:  class flag (option "=" value)* ";"
 struct JaasParser {
     private enum Token: Equatable {
-        /// A word, or what stands in quotes.
+        /// A word, or a quoted string.
         case text([UInt8])
         case mark(Unicode.Scalar)
     }
@@ -19,7 +19,7 @@ struct JaasParser {
     /// `nil` at the end.
     private var token: Token?
 
-    /// The value of `sasl.jaas.config`.
+    /// Parses the value of `sasl.jaas.config`.
     static func module(in text: String) throws(ConfigurationError) -> LoginModule {
         var parser = try JaasParser(text)
         let module = try parser.module()
@@ -126,7 +126,8 @@ struct JaasParser {
         throw expected("a closing quote")
     }
 
-    /// After a backslash: a control character's letter, an octal number below 256, or any byte.
+    /// Reads the escape after a backslash: a control character's letter, an octal number below 256,
+    /// or any byte.
     private mutating func escaped() -> [UInt8] {
         guard let first = rest.first else { return [] }
         let digits = rest.prefix(first <= 0x33 ? 3 : 2).prefix { (0x30...0x37).contains($0) }

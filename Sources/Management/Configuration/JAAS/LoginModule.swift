@@ -22,7 +22,7 @@ struct LoginModule: Sendable {
 
     subscript(name: String) -> String? { options[Array(name.utf8)]?.text }
 
-    /// The options whose names begin so, by the rest of their names.
+    /// The options whose names have the prefix, keyed by the rest of their names.
     func options(after prefix: String) -> [String: String] {
         var found: [String: String] = [:]
         for (name, value) in options where name.starts(with: prefix.utf8) {
@@ -42,7 +42,8 @@ struct LoginModule: Sendable {
         var users = PlainUsers()
         for module in modules.reversed() where module.kind == .plain {
             for (name, password) in module.options where name.starts(with: prefix) {
-                // Java would replace it. Taken as it is, it would be a password that others can guess.
+                // Java would expand the reference. Taken literally, it would be a password that
+                // others can guess.
                 guard !password.text.contains("${") || !password.text.contains("}") else {
                     throw ConfigurationError(
                         "a password holds ${…}, which is not expanded; write the password itself"

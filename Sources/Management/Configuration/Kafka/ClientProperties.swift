@@ -1,9 +1,10 @@
 import Platform
 import Security
 
-/// The `client.properties` of Kafka's tools, or its like for librdkafka, for `chronik` and for links.
+/// The `client.properties` of Kafka's tools, or its librdkafka equivalent, for `chronik` and for
+/// links.
 ///
-/// Only the keys that say how to connect are read.
+/// Only the connection keys are read.
 package struct ClientProperties {
     package private(set) var values: [ConnectionKey: String] = [:]
     package let stores: KeyStoreOptions

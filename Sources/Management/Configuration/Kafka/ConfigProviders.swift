@@ -13,7 +13,7 @@ struct ConfigProviders {
     private static let maxReferences = 256
 
     private let machine: Machine
-    /// By the name that references use.
+    /// The providers' classes, keyed by the name that references use.
     private var classes: [String: String] = [:]
 
     init(_ keys: KafkaOnlyKeys, on machine: Machine) {

@@ -5,7 +5,8 @@ struct KafkaAddresses {
     let configuration: ServerConfiguration
     let keys: KafkaOnlyKeys
 
-    /// From the host names and ports that Kafka took, before 3.0, in place of listeners.
+    /// The addresses from the host names and ports that Kafka took, before 3.0, in place of
+    /// listeners.
     var hostsAndPorts: SettingSource {
         var source = SettingSource(dialect: .kafka)
         guard configuration.listenerOptions.addresses.map(\.effectiveName) == ["PLAINTEXT"] else {
@@ -60,7 +61,7 @@ struct KafkaAddresses {
         return source
     }
 
-    /// Those of a dynamic quorum, which Bitnami's image gets as `ID@HOST:PORT:DIRECTORY-ID`.
+    /// The voters of a dynamic quorum, which Bitnami's image gets as `ID@HOST:PORT:DIRECTORY-ID`.
     private func initialVoters(on machine: Machine) -> KafkaOnlyKey? {
         let file = keys.entry("initial.controllers.file")
         guard let key = file ?? keys.entry("initial.controllers"),

@@ -6,7 +6,7 @@ import Security
 /// Listeners of the controller are left out: nodes reach each other on `raft.addr`.
 struct KafkaListeners {
     let controllers: [String]
-    /// Whether keys that are no settings here show that some listener is meant to be secured.
+    /// Whether keys that are not settings here show that some listener is meant to be secured.
     let hasSecurityKeys: Bool
 
     init(_ keys: KafkaOnlyKeys, hasPasswords: Bool) {

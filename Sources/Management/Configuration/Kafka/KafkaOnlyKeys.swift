@@ -2,11 +2,11 @@ import Platform
 import Security
 import ServerDefaults
 
-/// A key of a properties file, or a `KAFKA_*` variable, that is no setting here.
+/// A key of a properties file, or a `KAFKA_*` variable, that is not a setting here.
 struct KafkaOnlyKey {
-    /// As `server.properties` spells it.
+    /// The key as `server.properties` spells it.
     let key: String
-    /// As it was written.
+    /// The name as it was written.
     let name: String
     /// May be a password, and is never printed.
     let value: String
@@ -30,10 +30,10 @@ struct KafkaOnlyKeys {
         "security",
     ]
 
-    /// The last of each key, in the order of first mention.
+    /// The last value of each key, in the order of first mention.
     private(set) var keys: [KafkaOnlyKey] = []
 
-    /// Those that other settings were derived from.
+    /// The keys that other settings were derived from.
     var used: Set<String> = []
 
     init(_ given: [KafkaOnlyKey]) {

@@ -1,10 +1,10 @@
 import Platform
 
-/// Values that Kafka takes and a setting's type does not, and what stands for them here.
+/// Maps values that Kafka accepts, and a setting's type does not, to their equivalents here.
 enum KafkaValues {
     private static let int = Int(Int32.max)
 
-    /// Kafka's lowest value, and our range; a number outside it counts as its nearer end.
+    /// Kafka's lowest value, and our range; a number outside our range is clamped to it.
     static let ranges: [String: (least: Int, ours: ClosedRange<Int>)] = [
         "connections.max.idle.ms": (.min, -1...int),
         "connections.max.reauth.ms": (.min, 0...Int.max),
@@ -57,7 +57,7 @@ enum KafkaValues {
         }
     }
 
-    /// Kafka 3 takes the older key for both limits of a timestamp, where they are not set.
+    /// Kafka 3 applies the older key to both limits of a timestamp, where they are not set.
     static func timestampLimits(in keys: KafkaOnlyKeys) -> SettingSource {
         var source = SettingSource(dialect: .kafka)
         guard let old = keys.entry("log.message.timestamp.difference.max.ms") else { return source }
@@ -69,7 +69,7 @@ enum KafkaValues {
         return source
     }
 
-    /// Of `NAME:VALUE` items with one name, the last counts.
+    /// Of `NAME:VALUE` items with the same name, the last one wins.
     private static func map(_ items: [String]) -> String {
         distinct(items.reversed(), by: name(of:)).reversed().joined(separator: ",")
     }

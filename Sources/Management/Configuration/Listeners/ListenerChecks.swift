@@ -1,7 +1,7 @@
 import Platform
 import Security
 
-/// What is wrong with the listeners of a configuration, and what will surprise.
+/// Finds the errors and warnings in the listeners of a configuration.
 struct ListenerChecks {
     private static let securityWords = ["ssl", "tls", "sasl", "secur", "auth", "user"]
 
@@ -28,7 +28,7 @@ struct ListenerChecks {
                     + "\(item.address); expected two ports"
             )
         }
-        // A misspelled name would leave the listener without what was meant for it.
+        // A misspelled name would leave the listener without the value that was meant for it.
         for override in configuration.listenerOverrides
         where !(names + kafka.controllers).contains(override.listener) && !isLeftOver(override) {
             found.append(
@@ -122,7 +122,8 @@ struct ListenerChecks {
 
     private var unmapped: [String] { names.filter { options.securityProtocol(of: $0) == nil } }
 
-    /// Where nothing does, a listener that has no protocol is a plain one, as in Docker's usual setup.
+    /// Whether anything asks for security; if not, a listener without a protocol is plaintext, as
+    /// in Docker's usual setup.
     private var asksForSecurity: Bool {
         guard !kafka.hasSecurityKeys else { return true }
         return (names + configuration.changedKeys).contains { text in

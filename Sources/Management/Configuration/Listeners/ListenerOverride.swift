@@ -1,6 +1,6 @@
 import Security
 
-/// A value that holds for one listener only: `listener.name.<name>.<key>`.
+/// A value that applies to one listener only: `listener.name.<name>.<key>`.
 struct ListenerOverride: Sendable {
     private static let prefix = "listener.name."
 
@@ -24,7 +24,8 @@ struct ListenerOverride: Sendable {
         return spellings.first { $0.name == parts[1] }.map { Setting($0.base, for: listener) }
     }
 
-    /// The same for a variable, after `CHRONIK_` or `KAFKA_`.
+    /// The setting that a variable with a listener's prefix stands for, after `CHRONIK_` or
+    /// `KAFKA_`.
     ///
     /// Kafka's images write an underscore of the name as two, and a hyphen as three.
     static func setting(ofVariable variable: Substring) -> Setting? {
@@ -47,11 +48,11 @@ struct ListenerOverride: Sendable {
         name.uppercased().split(separator: ".").joined(separator: "_")
     }
 
-    /// The longest first, as one may end in another.
+    /// Sorted longest first, since one name may end in another.
     private static let spellings: [(name: String, base: Setting)] = ServerSettings.all
         .filter(\.isPerListener)
         .flatMap { base -> [(name: String, base: Setting)] in
-            // Kafka takes the keys of a mechanism after its name too.
+            // Kafka also accepts a mechanism's keys with the mechanism's name as a prefix.
             let prefixed =
                 base.key.hasPrefix("sasl.oauthbearer.") ? ["oauthbearer." + base.key] : []
             return ([base.key] + base.aliases + prefixed).map { (name: $0, base: base) }
@@ -60,7 +61,7 @@ struct ListenerOverride: Sendable {
 }
 
 extension ServerConfiguration {
-    /// The configuration as it holds for one listener, with its `listener.name.<name>.` values.
+    /// The configuration for one listener, with its `listener.name.<name>.` values applied.
     package func forListener(_ name: String) -> ServerConfiguration {
         var configuration = self
         for override in listenerOverrides where override.listener == name {

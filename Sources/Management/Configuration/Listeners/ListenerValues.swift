@@ -13,7 +13,7 @@ struct ListenerAddress: Sendable, Equatable {
     /// A listener without a name is called PLAINTEXT.
     var effectiveName: String { name ?? SecurityProtocol.plaintext.rawValue }
 
-    /// In upper case, if it can name a listener.
+    /// The text in upper case, if it is a valid listener name.
     static func name(_ text: some StringProtocol) -> String? {
         let isValid = text.allSatisfy {
             $0.isASCII && ($0.isLetter || $0.isNumber || "_-".contains($0))

@@ -6,7 +6,7 @@ import Security
 
 /// Gets tokens from an OAuth provider with a client's id and secret (RFC 6749, section 4.4).
 struct ClientCredentialsGrant: Sendable {
-    /// Of a token that does not say when it ends.
+    /// The lifetime of a token that states no expiry.
     private static let defaultSeconds: Int64 = 60
     private static let maxSeconds: Int64 = 7 * 86_400
 
@@ -14,7 +14,8 @@ struct ClientCredentialsGrant: Sendable {
     let clientID: String
     let secret: KeyPassword
     let scope: String?
-    /// The RFC wants id and secret percent-encoded; Kafka's default, and some providers, do not.
+    /// The RFC requires id and secret to be percent-encoded; Kafka's default, and some providers,
+    /// do not.
     let encodesHeader: Bool
     let extensions: [String: String]
 
@@ -45,7 +46,8 @@ struct ClientCredentialsGrant: Sendable {
         return try token(in: response, atMilliseconds: clock.wallMilliseconds)
     }
 
-    /// Of a response only the error's code is quoted: the rest may repeat the secret.
+    /// Reads the token; an error quotes only the response's error code, since the rest may repeat
+    /// the secret.
     func token(
         in response: HTTPResponse,
         atMilliseconds now: Int64

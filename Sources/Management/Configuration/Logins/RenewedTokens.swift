@@ -2,7 +2,7 @@ import Platform
 import Security
 import Synchronization
 
-/// Keeps a token, and gets the next before it ends; one request serves all connections that wait.
+/// Caches a token, and renews it before it expires; one request serves all connections that wait.
 final class RenewedTokens: TokenSource {
     typealias Issued = (token: BearerToken, milliseconds: Int64)
     private typealias Outcome = Result<BearerToken, TokenError>
@@ -15,7 +15,7 @@ final class RenewedTokens: TokenSource {
         var waiters: [UnsafeContinuation<Outcome?, Never>]?
     }
 
-    /// Between two requests, so that failing logins do not flood the provider.
+    /// The minimum time between two requests, so that failing logins do not flood the provider.
     static let backoff = Int64.seconds(1)
 
     private let clock: any Clock
@@ -40,7 +40,7 @@ final class RenewedTokens: TokenSource {
         let (outcome, waiters) = state.withLock { state in
             var outcome = issued.map(\.token)
             if case .success(let new) = issued {
-                // Kafka's clients renew after four fifths too.
+                // Kafka's clients also renew after four fifths of the lifetime.
                 let lifetime = Int64.milliseconds(max(0, new.milliseconds))
                 state.held = (new.token, start + lifetime / 5 * 4, start + lifetime)
             } else if let held = state.held, now < held.expiry {
@@ -55,7 +55,7 @@ final class RenewedTokens: TokenSource {
 
     func discardToken() { state.withLock { $0.held = nil } }
 
-    /// `nil` for the one caller that is to ask for a new token.
+    /// `nil` for the one caller that must request a new token.
     private func knownOutcome() async -> Outcome? {
         let now = clock.monotonicNanoseconds
         return await withUnsafeContinuation { caller in

@@ -3,7 +3,7 @@ import Platform
 import S3
 import Security
 
-/// What a client's properties say about getting bearer tokens: from an OAuth provider, or for MSK.
+/// The client properties for getting bearer tokens: from an OAuth provider, or for MSK.
 ///
 /// They are checked only when they are used, as a command may be given a token instead.
 package struct TokenProperties: Sendable, Equatable {
@@ -12,7 +12,7 @@ package struct TokenProperties: Sendable, Equatable {
     private static let endpointKey = "sasl.oauthbearer.token.endpoint.url"
 
     private let properties: [String: KeyPassword]
-    /// Of the JAAS configuration.
+    /// The options of the JAAS configuration.
     private let options: [String: KeyPassword]
     private let isForMSK: Bool
     private let usesTLS: Bool
@@ -26,7 +26,8 @@ package struct TokenProperties: Sendable, Equatable {
         self.usesTLS = usesTLS
     }
 
-    /// Contacts nothing yet; `nil` if they name no way to get a token.
+    /// Makes a token source without contacting anything; `nil` if the properties name no way to get
+    /// a token.
     package func source(
         environment: [String: String],
         worker: Worker,
@@ -142,7 +143,7 @@ package struct TokenProperties: Sendable, Equatable {
         return all
     }
 
-    /// Those of the brokers are not the provider's, as in Kafka.
+    /// The provider's trusted authorities, which are separate from the brokers', as in Kafka.
     private func authority() throws(ConfigurationError) -> (file: String?, setting: String) {
         let store = option("ssl.truststore.location")
         guard store == nil || option("ssl.truststore.type")?.uppercased() == "PEM" else {
