@@ -1,12 +1,12 @@
 import KafkaClient
 
-/// Why a run could not be made.
+/// Why a run could not be carried out.
 enum BenchError: Error, CustomStringConvertible {
     case usage(String)
     case network(String)
     case client(ClientError)
     case file(String)
-    /// Raft groups did not do what they must.
+    /// The Raft groups did not behave as required.
     case raft(String)
 
     var description: String {

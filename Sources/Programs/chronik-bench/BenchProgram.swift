@@ -34,7 +34,7 @@ enum BenchProgram {
         case .produce, .consume, .roundTrip, .keyed, .share:
             _ = Task(executorPreference: platform.loops[0]) { await runLoad(settings, platform) }
         }
-        // The loops work and end the process; this thread has nothing to do.
+        // The event loops do the work and end the process; this thread has nothing to do.
         while true { pause() }
     }
 

@@ -10,10 +10,10 @@ import Platform
 import Security
 import TLS
 
-/// The admin server of the process: it listens before the node starts, and says that it is not
-/// ready until it is.
+/// The admin server of the process: it listens before the node starts, and reports not ready until
+/// the node is.
 struct AdminEndpoint: Sendable {
-    /// Unlike a `ConfigurationError` it may pass, so a service manager should try again.
+    /// Unlike a `ConfigurationError` it may be temporary, so a service manager should try again.
     struct ListenError: Error, CustomStringConvertible {
         let description: String
     }
@@ -29,7 +29,7 @@ struct AdminEndpoint: Sendable {
 
     var url: String { "\(tls == nil ? "http" : "https")://\(server.address)" }
 
-    /// `nil` when none is wanted.
+    /// `nil` if the admin port is turned off.
     static func open(
         _ configuration: ServerConfiguration,
         on platform: RealPlatform
@@ -91,7 +91,7 @@ struct AdminEndpoint: Sendable {
         )
     }
 
-    /// From now on requests reach `node`.
+    /// Makes requests reach `node`.
     func publish(_ node: Node, loop: EventLoop) {
         if let tls { Self.registerExpiry(of: tls, in: node.metrics) }
         let access = NodeAdminAccess(

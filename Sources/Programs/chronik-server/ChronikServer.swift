@@ -9,7 +9,7 @@ import ObjectStorage
 import Platform
 import ServerDefaults
 
-/// The broker's process: reads what it is told, runs a node, and ends when it is asked to.
+/// The broker's process: reads its configuration, runs a node, and stops on a signal.
 @main
 enum ChronikServer {
     static let version = Program.release
@@ -61,7 +61,8 @@ enum ChronikServer {
     private static func startLogging(_ configuration: ServerConfiguration, _ warnings: [String]) {
         // A log collector that is gone must not end the process, even at its first line.
         signal(SIGPIPE, SIG_IGN)
-        // Tools send it to mean "reload", and systemd does not restart a process that it ends.
+        // Tools send SIGHUP to mean "reload", and systemd does not restart a process that SIGHUP
+        // ends.
         signal(SIGHUP, SIG_IGN)
         Logger.configure(level: configuration.logLevel, format: configuration.logFormat)
         LogOutput.startQueue()
@@ -71,10 +72,10 @@ enum ChronikServer {
     /// Prints why the configuration cannot be used.
     static func printError(_ text: String) { LogOutput.write("chronik-server: \(text)\n") }
 
-    /// Ends the process as soon as the last log lines are out, or cannot get out.
+    /// Ends the process as soon as the last log lines are written, or cannot be.
     ///
     /// Threads of gRPC may be amid a handshake, so the handlers that libraries have registered with
-    /// `exit` must not run. What is durable is so already.
+    /// `exit` must not run. Durability does not depend on them.
     static func exit(_ code: Int32) -> Never {
         LogOutput.flush()
         _exit(code)
@@ -89,7 +90,7 @@ enum ChronikServer {
         var settings = settings
         let privacy = DataPrivacy(dataDirectory: configuration.dataDirectory)
         settings.credentialProtection = privacy
-        // One core is left to the thread that writes the log: every loop more costs wake-ups.
+        // One core is left to the thread that writes the log: each further loop costs wake-ups.
         let loopCount = configuration.eventLoops ?? max(1, RealPlatform.processorCount - 1)
         let files = RealPlatform.raiseFileLimit()
         // The other half is for the other nodes, the admin server, the log and segments.
@@ -147,7 +148,8 @@ enum ChronikServer {
             settings: settings,
             logsKafkaReadyLine: configuration.readsKafkaEnvironment
         )
-        // Before anything answers: who hears that the process lives may ask it to end.
+        // Installed before any port responds: a client that sees the process running may ask it to
+        // stop.
         platform.onTermination { lifecycle.end() }
         lifecycle.begin { [settings] in
             (

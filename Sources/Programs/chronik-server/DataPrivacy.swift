@@ -5,8 +5,8 @@ import Synchronization
 
 /// Keeps other users of the machine from the files that can hold credentials.
 ///
-/// The owner and the group keep their access. Until ``protect()`` nothing changes, so that backups
-/// and monitoring of a node without users go on reading as another user.
+/// The owner and the group keep their access. Nothing changes until ``protect()``, so that backups
+/// and monitoring can still read the files of a node without users as another user.
 final class DataPrivacy: CredentialProtection {
     private static let others = mode_t(S_IRWXO)
 
@@ -14,9 +14,10 @@ final class DataPrivacy: CredentialProtection {
     private let privateMask: mode_t
     private let isProtected = Atomic(false)
 
-    /// Call it before there are threads.
+    /// Call it before any threads start.
     ///
-    /// A directory that was closed stays so: its logs may still hold the credentials of deleted users.
+    /// A directory that was protected stays so: its logs may still hold the credentials of deleted
+    /// users.
     init(dataDirectory: String) {
         paths = DirectoryLayout.credentialDirectories.map { dataDirectory + "/" + $0 }
         let mask = umask(Self.others)
@@ -26,7 +27,7 @@ final class DataPrivacy: CredentialProtection {
         if modes.count > 1, modes.allSatisfy({ $0 & Self.others == 0 }) { protect() }
     }
 
-    /// Closes those directories, and every file that the process makes from now on.
+    /// Denies other users those directories, and every file that the process creates afterwards.
     func protect() {
         guard !isProtected.exchange(true, ordering: .relaxed) else { return }
         umask(privateMask)

@@ -12,7 +12,7 @@ struct DirectoryOwner {
     /// Makes root create its files as that user, so that even an interrupted command leaves none
     /// that the service cannot open.
     ///
-    /// Call it before there are threads.
+    /// Call it before any threads start.
     static func adopt(of path: String) {
         guard geteuid() == 0, let owner = existing(path) ?? future(path), owner.user != 0,
             clinux_create_files_as(owner.user, owner.group) != 0

@@ -18,7 +18,8 @@ enum DirectoryTool {
         while true { pause() }
     }
 
-    /// The store may be lost with the other nodes, which must not prevent the recovery.
+    /// Reads the bucket; the store may be lost with the other nodes, which must not prevent the
+    /// recovery.
     private static func surveyBucket(
         for command: RecoverCommand,
         on platform: RealPlatform

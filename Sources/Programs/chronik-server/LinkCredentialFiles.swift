@@ -12,12 +12,12 @@ import TLS
 /// The files of `link.credentials.dir`, each with the properties of a Kafka client.
 final class LinkCredentialFiles: LinkCredentials {
     private let directory: String
-    /// For AWS's credentials.
+    /// The environment provides AWS's credentials.
     private let environment: [String: String]
     private let platform: RealPlatform
     private let worker: Worker
     private let nonces: SecureRandom
-    /// By path: all connections share a file's token for as long as the file stays the same.
+    /// The token sources by path: all connections share a file's token while the file is unchanged.
     private let tokens = Mutex<[String: (properties: TokenProperties, source: any TokenSource)]>([:]
     )
 
@@ -42,7 +42,7 @@ final class LinkCredentialFiles: LinkCredentials {
         return try result.get()
     }
 
-    /// Without the environment: a JAAS file that it names is the node's own, not the link's.
+    /// Reads a file without the environment, whose JAAS file is the node's own and not the link's.
     private func read(_ path: String) throws -> SourceLogin {
         let file = try ClientProperties(path: path, environment: [:])
         let addresses = (file.values[.brokers] ?? "").split(separator: ",")

@@ -8,7 +8,7 @@ import TLS
 
 /// Gives the listeners that use TLS, and the Raft port, their certificates.
 enum ListenerCertificates {
-    /// Reads and checks the stores here and now.
+    /// Reads and checks the stores synchronously.
     static func load(
         into settings: inout Node.Settings,
         _ configuration: ServerConfiguration,

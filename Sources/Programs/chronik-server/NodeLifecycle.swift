@@ -10,7 +10,7 @@ import Platform
 import Security
 import ServerDefaults
 
-/// The life of the process's node: started once, stopped once, on the first event loop.
+/// The lifecycle of the process's node: started once, stopped once, on the first event loop.
 actor NodeLifecycle: LoopActor, MembershipObserver {
     nonisolated let loop: EventLoop
 
@@ -31,7 +31,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         self.logsKafkaReadyLine = logsKafkaReadyLine
     }
 
-    /// Opens the door, then starts the node.
+    /// Opens the admin and registry ports, then starts the node.
     nonisolated func begin(
         opening open: @escaping @Sendable () async throws -> (AdminEndpoint?, RegistryServer?)
     ) {
@@ -51,7 +51,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
 
     nonisolated func nodeMustRestart() { Task(executorPreference: loop) { await self.restart() } }
 
-    /// As abrupt as a crash: what the node has promised is durable.
+    /// Restarts as abruptly as a crash: everything that the node has acknowledged is durable.
     private func restart() {
         guard !isStopping else { return }
         ProcessRestart.run(platform.files)
@@ -59,7 +59,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         end(1)
     }
 
-    /// A node that has served ends with 0, so that a service manager does not start it again.
+    /// A node that has served exits with 0, so that a service manager does not start it again.
     private func stopAsRemoved() async {
         guard node != nil else {
             Self.log.error(
@@ -140,8 +140,8 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         )
     }
 
-    /// Does for systemd what `/livez` does for Kubernetes: it restarts only a process that has ended
-    /// or misses its watchdog.
+    /// Does for systemd what `/livez` does for Kubernetes, since systemd restarts only a process
+    /// that has ended or misses its watchdog.
     private func supervise(_ node: Node) async {
         while true {
             // Read before the pause, in which a failed node hands its leaderships over.
@@ -174,8 +174,8 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         isStopping = true
         ServiceManager.notify(.stopping)
         guard let node else {
-            // It may wait for other nodes, for however long. What it promised so far is durable, as
-            // it is at any time, and clients were not served yet.
+            // The start may wait for other nodes indefinitely. The node's votes and
+            // acknowledgements are durable, as at any time, and no client was served yet.
             Self.log.info("stopped before it was ready")
             end(0)
         }

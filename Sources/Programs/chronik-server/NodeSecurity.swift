@@ -7,7 +7,7 @@ import RaftTransport
 import Security
 import TLS
 
-/// What the nodes of a cluster need to know each other by certificate.
+/// The settings with which the nodes of a cluster authenticate each other by certificate.
 struct NodeSecurity {
     private let stores: KeyStoreOptions
     /// The listener that has those stores, if one does.
@@ -16,7 +16,7 @@ struct NodeSecurity {
     private let hosts: [ReplicaID: String]
     private let check: NodeCertificateCheck
 
-    /// `nil` when the nodes are to speak in the clear.
+    /// `nil` if the nodes communicate without TLS.
     init?(_ configuration: ClusterConfiguration) {
         guard let tls = configuration.tls else { return nil }
         stores = tls
@@ -38,7 +38,7 @@ struct NodeSecurity {
         } else if own == configuration.raftListenAddress.host {
             check = .chainAndBoundHost(own, peers: peers)
         } else {
-            // It listens on all interfaces, and its name is a guess.
+            // The node listens on all interfaces, and its host name is a guess.
             check = .chainAndUnknownHost(peers: peers)
         }
     }
@@ -60,7 +60,8 @@ struct NodeSecurity {
         return tls
     }
 
-    /// Tells later starts that the node has been guarding its Raft port by a listener's settings.
+    /// Records for later starts that the node has protected its Raft port with a listener's
+    /// settings.
     static func mark(_ marker: String, with listener: String, _ files: FileSystem) throws {
         guard !files.exists(marker) else { return }
         let directory = FileSystem.parent(of: marker)

@@ -34,7 +34,7 @@ enum NodeSettings {
         settings.version = ChronikServer.version
         settings.links.options = configuration.links
         if configuration.isTrial {
-            // Its open admin port must not make the node connect to addresses of a caller's choice.
+            // The open admin port must not make the node connect to addresses of a caller's choice.
             settings.links.refusal =
                 "a node of `chronik-server try` connects to no other cluster; for links, run"
                 + " `chronik-server start`"

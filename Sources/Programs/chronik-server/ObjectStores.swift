@@ -8,7 +8,7 @@ import S3
 enum ObjectStores {
     private static let log = Logger("server")
 
-    /// Sends and creates nothing; `nil` without `object.store.url`.
+    /// Opens the store without sending or creating anything; `nil` without `object.store.url`.
     static func open(
         _ configuration: ServerConfiguration,
         on platform: any HostPlatform
@@ -33,7 +33,8 @@ enum ObjectStores {
         }
     }
 
-    /// For a node that starts; a store that does not work is for its health to report.
+    /// The settings for a starting node; a store that does not work is reported by the node's
+    /// health.
     static func nodeSettings(
         _ configuration: ServerConfiguration,
         on platform: any HostPlatform

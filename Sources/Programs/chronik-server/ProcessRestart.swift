@@ -5,12 +5,12 @@ import Platform
 enum ProcessRestart {
     /// Returns only if that fails.
     static func run(_ files: FileSystem) {
-        // The lock and the listeners must not outlive this image.
+        // The lock and the listeners must not outlive this process image.
         for name in (try? files.list("/proc/self/fd")) ?? [] {
             guard let descriptor = Int32(name), descriptor > STDERR_FILENO else { continue }
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }
-        // By its real path, from which the process takes its name.
+        // Executed by its real path, from which the process takes its name.
         guard let program = realpath("/proc/self/exe", nil) else { return }
         defer { free(program) }
         LogOutput.flush()

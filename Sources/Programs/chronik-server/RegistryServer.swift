@@ -10,7 +10,7 @@ import Platform
 import Registry
 import Security
 
-/// The schema registry's port: it listens before the node starts, and refuses until that is done.
+/// The schema registry's port: it listens before the node starts, and refuses requests until then.
 struct RegistryServer: Sendable {
     let routes: RegistryRoutes
     let server: AdminServer
@@ -49,7 +49,7 @@ struct RegistryServer: Sendable {
         // Longer than the registry waits for a leader, so that its own error is the one that is sent.
         limits.deadlineNanoseconds = .seconds(60)
         limits.waitingRequests = limits.connections + RegistryService.maxRequestsWithSlowJobs
-        // The head must hold a token of the size that listeners take by default.
+        // The request head must hold a token of the size that listeners accept by default.
         limits.connectionBytes = 80 << 10
         do {
             let server = try await AdminEndpoint.serve(

@@ -39,7 +39,7 @@ enum ReportedSettings {
         }
     }
 
-    /// Also after a listener's prefix.
+    /// Kafka's names for the store settings, also after a listener's prefix.
     private static func storeNames(of key: String) -> [String] {
         [("ssl.cert.file", "ssl.keystore.location"), ("ssl.ca.file", "ssl.truststore.location")]
             .filter { key.hasSuffix($0.0) }.map { String(key.dropLast($0.0.count)) + $0.1 }

@@ -7,7 +7,7 @@ import Platform
 
 /// Runs `restore` against the real store and disk.
 struct RestoreTool: Sendable {
-    /// Per request; the backoff between them adds up to at most half a minute.
+    /// The attempts per request; the backoff between them adds up to at most half a minute.
     private static let attempts = 12
 
     private let command: RestoreCommand

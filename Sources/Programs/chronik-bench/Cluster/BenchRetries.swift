@@ -3,7 +3,8 @@ import KafkaMessages
 import Platform
 
 extension ClientSettings {
-    /// The client itself retries nothing: a run counts its retries, and has its own time for them.
+    /// Settings without client retries, because a run counts its retries and has its own timeout
+    /// for them.
     static let bench: ClientSettings = {
         var settings = ClientSettings(clientID: "chronik-bench")
         settings.retryTimeout = 0
@@ -13,7 +14,7 @@ extension ClientSettings {
 }
 
 extension ClusterClient {
-    /// The least time for preparing a run: new partitions need it to elect their leaders.
+    /// The minimum timeout for preparing a run, which new partitions need to elect their leaders.
     static let setupTimeout = Int64.seconds(30)
 
     /// Runs `body` with the cluster of `address`, without a retry: a wrong address fails at once.
@@ -32,7 +33,7 @@ extension ClusterClient {
         }
     }
 
-    /// A connection of the caller's own, to the controller as the cluster names it now.
+    /// Opens a dedicated connection to the current controller.
     func connectToController() async throws(ClientError) -> BrokerConnection {
         _ = try await refresh([])
         return try await BrokerConnection.connect(to: address(of: .controller), settings, on: loop)
@@ -71,7 +72,7 @@ extension ClusterClient {
 }
 
 extension ClientError {
-    /// The key under which a report counts it.
+    /// The key under which a report counts the error.
     var reason: String {
         if case .errorCode(let code, _, _) = self { return Self.name(of: code) }
         return isNetworkFailure ? "CONNECTION_CLOSED" : description

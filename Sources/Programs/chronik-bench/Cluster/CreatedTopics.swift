@@ -5,7 +5,7 @@ import Platform
 
 /// The topics that a run has created, which are the only ones it may delete.
 struct CreatedTopics: Sendable {
-    /// What became of them.
+    /// How many of the topics were deleted or kept.
     struct Outcome: Sendable {
         var deleted = 0
         var kept = 0
@@ -19,7 +19,7 @@ struct CreatedTopics: Sendable {
 
     private struct Topic {
         let name: String
-        /// Zero where the broker did not say.
+        /// Zero if the broker did not report it.
         let id: KafkaUUID
     }
 
@@ -39,7 +39,7 @@ struct CreatedTopics: Sendable {
         through connection: BrokerConnection
     ) async throws(ClientError) {
         let version = try connection.version(of: CreateTopicsRequest.self)
-        // Before version 4 there was no "the broker's default".
+        // Before version 4, a request cannot ask for the broker's default.
         let replicas = settings.replicationFactor
         let request = CreateTopicsRequest(
             [name],
@@ -103,7 +103,7 @@ struct CreatedTopics: Sendable {
         try ClientError.check(failed.errorCode, "topic \(name) cannot be deleted")
     }
 
-    /// Names topics by id where it can: the name may belong to somebody else's topic by now.
+    /// Names topics by id if possible, since the name may belong to another client's topic by then.
     private static func request(_ topics: [Topic], _ version: Int16) -> DeleteTopicsRequest {
         var request = DeleteTopicsRequest()
         request.timeoutMs = 30_000

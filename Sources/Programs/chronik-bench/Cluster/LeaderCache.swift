@@ -25,7 +25,7 @@ final class LeaderCache: @unchecked Sendable {
         }
         waiters = []
         await cluster.backOff()
-        // After a failure the callers try the old leaders, and their retry timeout bounds that.
+        // After a failure the callers try the old leaders, until their retry timeout.
         if let layout = try? await TopicLayout.read(topic, from: cluster) { update(layout) }
         for waiter in waiters.take() ?? [] { waiter.resume() }
     }

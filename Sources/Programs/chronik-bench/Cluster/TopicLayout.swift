@@ -7,7 +7,8 @@ import Platform
 struct TopicLayout: Sendable {
     let topic: String
     let partitionCount: Int
-    /// Brokers that lead a partition, in order of their ids, with those they lead.
+    /// The brokers that lead a partition, in order of their ids, with the partitions that they
+    /// lead.
     let leaders: [(address: SocketAddress, partitions: [Int32])]
 
     /// Reads the layout, in which partitions without a leader are counted but not listed.

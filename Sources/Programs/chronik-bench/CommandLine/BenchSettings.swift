@@ -1,7 +1,7 @@
 import Compression
 import Platform
 
-/// What the program can be asked to do.
+/// The program's commands.
 enum BenchMode: String, CaseIterable, Sendable {
     case produce
     case consume
@@ -37,7 +37,7 @@ enum TopicCleanup: Sendable {
     case keep
 }
 
-/// Everything the command line says; the initial values are the defaults.
+/// All settings from the command line; the initial values are the defaults.
 struct BenchSettings: Sendable {
     var mode = BenchMode.produce
     var bootstrap = SocketAddress(host: "127.0.0.1", port: 9092)
@@ -59,7 +59,7 @@ struct BenchSettings: Sendable {
     var compression = Codec.none
     /// `nil` leaves it to the command.
     var cleanup: TopicCleanup?
-    /// `nil` for all of them.
+    /// `nil` measures all limits.
     var onlyLimit: MachineLimits.Limit?
     var files = 4
     var appendBytes = 256 << 10
@@ -86,7 +86,8 @@ struct BenchSettings: Sendable {
     /// Varint lengths, deltas and the header count of a small record without a key.
     private static let recordOverhead = 9
 
-    /// With a rate, what one producer gets during the linger time, as in a real client.
+    /// With a rate, the number of records that one producer gets during the linger time, as in a
+    /// real client.
     var effectiveRecordsPerRequest: Int {
         if let recordsPerRequest { return recordsPerRequest }
         let fitting = max(1, batchBytes / (recordBytes + Self.recordOverhead))
@@ -99,11 +100,12 @@ struct BenchSettings: Sendable {
 
     var retryTimeout: Int64 { .milliseconds(Int64(retryTimeoutMilliseconds)) }
 
-    /// Whether the topics that a run created go, after it produced or consumed so many records.
+    /// Whether a run deletes the topics that it created, after producing or consuming this many
+    /// records.
     func deletesTopics(afterRecords records: Int) -> Bool {
         if let cleanup { return cleanup == .delete }
         switch mode {
-        // Its records are what a later consume reads.
+        // A later consume run reads these records.
         case .produce: return false
         // Records in a topic that a consumer created are another program's.
         case .consume: return records == 0

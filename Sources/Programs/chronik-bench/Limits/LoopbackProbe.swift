@@ -20,7 +20,7 @@ enum LoopbackProbe {
             guard send(client, message, messageBytes, 0) == messageBytes,
                 recv(client, &message, messageBytes, Int32(MSG_WAITALL)) == messageBytes
             else { throw .network("the loopback connection ended") }
-            // The first ones find caches and branch predictors cold.
+            // The first rounds are skipped, since caches and branch predictors are cold.
             if round >= rounds / 10 { times.record(clock.monotonicNanoseconds - before) }
         }
         return times

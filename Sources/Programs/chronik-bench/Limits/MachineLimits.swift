@@ -2,9 +2,9 @@ import Bytes
 import Glibc
 import Platform
 
-/// What the disk and the loopback of this machine do at best, with nothing between.
+/// The best performance of this machine's disk and loopback, without a broker in between.
 ///
-/// Figures of a broker mean something only next to these, from the same machine and hour.
+/// A broker's figures are meaningful only next to these, from the same machine and hour.
 struct MachineLimits: Sendable {
     private static let block = 4096
     private static let piece = 1 << 20
@@ -14,7 +14,7 @@ struct MachineLimits: Sendable {
     let settings: BenchSettings
     let platform: RealPlatform
 
-    /// Of each measurement.
+    /// The duration of each measurement.
     private var duration: Int64 { .milliseconds(Int64(settings.durationMilliseconds ?? 3_000)) }
 
     /// The two limits that a broker's figures are compared with.
@@ -24,7 +24,7 @@ struct MachineLimits: Sendable {
     }
 
     struct Figures: Sendable {
-        /// Set if nothing else was measured.
+        /// Set if only this limit was measured.
         var only: Limit?
         /// 4 KiB written over blocks that exist, then fdatasync; through the page cache.
         var bufferedSync = QuantileHistogram()
@@ -35,7 +35,7 @@ struct MachineLimits: Sendable {
         var readMegabytesPerSecond = 0.0
         var append = AppendProbe.Figures()
 
-        /// The least that a durable produce can take: the faster median sync, and a round trip.
+        /// The minimum latency of a durable produce: the faster median sync, plus a round trip.
         var syncPlusRoundTrip: Int64 {
             let syncs = [bufferedSync, directSync].filter { $0.count > 0 }
             return (syncs.map { $0.quantile(0.5) }.min() ?? 0) + loopback.quantile(0.5)
@@ -82,7 +82,7 @@ struct MachineLimits: Sendable {
         if Self.isDirect(direct) { figures.directSync = try syncTimes(direct, noise) }
     }
 
-    /// Blocks one after the other, as a log is written.
+    /// Writes and syncs blocks sequentially, as a log is written.
     private func syncTimes(
         _ file: File,
         _ block: UnsafeRawBufferPointer
@@ -134,7 +134,7 @@ struct MachineLimits: Sendable {
             size += Self.piece
         }
         let written = clock.monotonicNanoseconds
-        // What was just written would be read from memory.
+        // Drops the page cache, or the data just written would be read from memory.
         if let descriptor = file.descriptor {
             posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
         }

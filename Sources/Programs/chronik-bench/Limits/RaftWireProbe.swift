@@ -4,12 +4,12 @@ import Raft
 import RaftRuntime
 import Synchronization
 
-/// Two transports of this process over loopback, each on a loop of its own: what the wire between
-/// nodes does with nothing behind it.
+/// Measures the wire between nodes by itself: two transports of this process over loopback, each on
+/// its own loop.
 struct RaftWireProbe: Sendable {
     private typealias Side = RaftWireSide
 
-    /// What the nodes of a cluster can speak.
+    /// The transports that the nodes of a cluster can use.
     enum Transport: String, CaseIterable, Sendable {
         case framed
         case grpc
@@ -20,20 +20,20 @@ struct RaftWireProbe: Sendable {
         var messagesPerSecond = 0.0
         var singleFramesPerSecond = 0.0
         var largeMegabytesPerSecond = 0.0
-        /// Not known of gRPC, which counts none.
+        /// Unknown for gRPC, which does not count bytes.
         var heartbeatBytes: Double?
-        /// Of both sides, in microseconds.
+        /// The processor time of both sides, in microseconds.
         var processorPerRoundTrip = 0.0
     }
 
-    /// Messages of a turn, as many as are sent in one frame.
+    /// The number of messages per turn, which are sent in one frame.
     private static let turn = 256
-    /// Frames under way, so that a sender never runs into the queue's limit.
+    /// The number of frames in flight, so that a sender never reaches the queue's limit.
     private static let window = 64
     private static let seconds = Int64.seconds(3)
     private static let rounds = 40_000
 
-    /// One transport after the other.
+    /// Measures one transport after the other.
     func measure() async throws(BenchError) -> RaftWireReport {
         let platform = RealPlatform(loopCount: 2)
         return RaftWireReport(
@@ -100,7 +100,7 @@ struct RaftWireProbe: Sendable {
         return .messages([GroupMessage(group: group, message: message)])
     }
 
-    /// Asks and answers until both directions work.
+    /// Exchanges requests and responses until both directions work.
     private static func connect(_ one: Side, _ two: Side) async {
         let done = OneShot()
         one.handle { _ in done.fire() }
@@ -109,11 +109,11 @@ struct RaftWireProbe: Sendable {
             one.transport.send(.messages([append(1, bytes: 1)]), to: two.id)
             try? await Task.sleep(nanoseconds: 1_000_000)
         }
-        // What else was asked meanwhile is answered before what is measured.
+        // Lets the responses to the other requests arrive before the measurement begins.
         try? await Task.sleep(nanoseconds: 50_000_000)
     }
 
-    /// An append and its answer, one after the other.
+    /// Times an append and its response, one at a time.
     private static func roundTrips(
         _ one: Side,
         _ two: Side,
@@ -137,7 +137,7 @@ struct RaftWireProbe: Sendable {
                 let count = state.withLock { state in
                     let time = clock.monotonicNanoseconds - state.sentAt
                     state.count += 1
-                    // The first ones find caches and branch predictors cold.
+                    // The first rounds are skipped, since caches and branch predictors are cold.
                     if state.count > rounds / 10 { state.times.record(time) }
                     return state.count
                 }
@@ -148,7 +148,8 @@ struct RaftWireProbe: Sendable {
         return state.withLock { $0.times }
     }
 
-    /// Messages a second, a window of frames under way; the receiver answers every quarter window.
+    /// Messages per second with a window of frames in flight; the receiver responds every quarter
+    /// window.
     private static func rate(
         of frame: PeerFrame,
         _ one: Side,
@@ -191,7 +192,7 @@ struct RaftWireProbe: Sendable {
         return Double(arrived.withLock { $0 }) * 1e9 / Double(took)
     }
 
-    /// What one of a thousand heartbeats of one frame takes on the wire.
+    /// The wire size of one heartbeat in a frame of a thousand.
     private static func heartbeatBytes(_ one: Side, _ two: Side) async -> Double? {
         let heartbeats = (0..<UInt64(1_000)).map { group in
             let heartbeat = Message.Heartbeat(commit: LogIndex(1_000_000 + group), round: 7)
@@ -214,7 +215,7 @@ struct RaftWireProbe: Sendable {
         return two.messageBytes.map { ($0 - before) / 1_000 }
     }
 
-    /// Something that happens once.
+    /// A flag that is set once.
     private final class OneShot: Sendable {
         private let fired = Atomic(false)
         var hasFired: Bool { fired.load(ordering: .acquiring) }

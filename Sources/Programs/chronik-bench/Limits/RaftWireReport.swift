@@ -1,6 +1,6 @@
 import Platform
 
-/// What both transports did, side by side.
+/// The figures of both transports, side by side.
 struct RaftWireReport: Sendable {
     var framed: RaftWireProbe.Figures
     var grpc: RaftWireProbe.Figures

@@ -6,7 +6,7 @@ import RaftRuntime
 import RaftTransport
 import Synchronization
 
-/// One node of the two that a wire is measured between.
+/// One of the two nodes between which a wire is measured.
 final class RaftWireSide: RaftTransportDelegate {
     let id: ReplicaID
     let end: any RaftWireEnd
@@ -38,7 +38,7 @@ final class RaftWireSide: RaftTransportDelegate {
         }.value
     }
 
-    /// Has `body` told how many messages a frame brought: a transport may put frames together.
+    /// Calls `body` with the number of messages in each frame, since a transport may merge frames.
     func handle(_ body: @escaping @Sendable (Int) -> Void) {
         let handler = Handler(body: body)
         onFrame.withLock { $0 = handler }
@@ -54,15 +54,15 @@ final class RaftWireSide: RaftTransportDelegate {
     /// Runs `body` on the node's own loop, where a Raft group would.
     func onLoop(_ body: @escaping @Sendable () -> Void) { loop.execute(body) }
 
-    /// Bytes that came on the stream of messages; `nil` where nobody counts.
+    /// The bytes received on the message stream; `nil` if the transport does not count them.
     var messageBytes: Double? { end.messageBytes }
 }
 
-/// A transport, and what it takes to have frames arrive.
+/// A transport, with the setup that it needs to receive frames.
 protocol RaftWireEnd: Sendable {
     var transport: any RaftTransport { get }
     var messageBytes: Double? { get }
-    /// Where it listens.
+    /// Starts the transport, and returns the address that it listens on.
     func start(delegate: any RaftTransportDelegate) throws -> SocketAddress
     func setPeers(_ addresses: [ReplicaID: SocketAddress])
     func stop() async
@@ -146,7 +146,7 @@ private final class GRPCEnd: RaftWireEnd {
     }
 }
 
-/// Lets every node in; only streams are measured.
+/// Admits every node; only streams are measured.
 private final class NoReplicas: RaftServiceHandler {
     func admit(_ node: ReplicaID) async throws(RaftCallError) {}
 

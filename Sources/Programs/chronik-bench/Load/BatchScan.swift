@@ -16,14 +16,14 @@ struct BatchScan {
     private let decoder: RecordDecoder?
     private(set) var nextOffset: Int64
 
-    /// Counts what lies at `offset` or above; with a `decoder`, it looks into compressed batches.
+    /// Counts the records at `offset` or above; with a `decoder`, it looks into compressed batches.
     init(_ bytes: ByteSlice, from offset: Int64, decoder: RecordDecoder? = nil) {
         self.decoder = decoder
         rest = bytes
         nextOffset = offset
     }
 
-    /// The next batch; one that the answer's size has cut is left to the next fetch.
+    /// The next batch; one that the response's size limit has cut is left to the next fetch.
     mutating func next() throws(ClientError) -> Batch? {
         while rest.count >= RecordBatch.lengthPrefixBytes {
             let length: Int32 = rest.loadBigEndian(at: 8)
@@ -64,7 +64,7 @@ struct BatchScan {
         }
     }
 
-    /// Average of a record without its framing.
+    /// The average size of a record without its framing.
     private static func valueBytes(of batch: RecordBatch) -> Int {
         guard batch.recordCount > 0 else { return 0 }
         if batch.codec == 0, let first = ProduceTemplate.firstValueBytes(of: batch) { return first }

@@ -4,7 +4,7 @@ import Platform
 
 /// Makes batches of any number of records by copying the beginning of the largest one.
 ///
-/// The first value carries the moment of departure, as in a ``ProduceTemplate``.
+/// The first value carries the send time, as in a ``ProduceTemplate``.
 struct BatchTemplate: Sendable {
     private let largest: ByteSlice
     /// The length of a batch of `index + 1` records.

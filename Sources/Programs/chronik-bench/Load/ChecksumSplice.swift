@@ -10,7 +10,7 @@ struct ChecksumSplice: Sendable {
     private let matrix: [UInt32]
     private let endChecksum: UInt32
 
-    /// For an end of `count` bytes with that checksum.
+    /// Prepares for a fixed end of `count` bytes with that checksum.
     init(endChecksum: UInt32, count: Int) {
         self.endChecksum = endChecksum
         // One zero bit after the bytes so far, in the reflected order of bits.

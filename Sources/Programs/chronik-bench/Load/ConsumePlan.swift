@@ -1,7 +1,7 @@
 import Platform
 import Synchronization
 
-/// What all consumers together are to read.
+/// The work of all consumers together.
 struct ConsumePlan: Sendable {
     enum Place: Int64, Sendable {
         case latest = -1
@@ -9,18 +9,19 @@ struct ConsumePlan: Sendable {
     }
 
     let layout: TopicLayout
-    /// Of one group.
+    /// The number of consumers per group.
     let consumers: Int
     /// The first offset of each partition.
     let starts: [Int32: Int64]
-    /// The offset at which each partition is read; empty if the run does not end there.
+    /// The offset at which each partition is fully read; empty if the run does not end there.
     let ends: [Int32: Int64]
     let maxBytes: Int
     let maxPartitionBytes: Int
     let durationNanoseconds: Int64?
     let retryTimeout: Int64
     let measuresEndToEnd: Bool
-    /// Between the departures of a batch's records; `nil` if a batch counts as one.
+    /// The time between the departures of a batch's records; `nil` if they count as departing
+    /// together.
     let recordSpacing: Int64?
     let progress: ConsumeProgress
 

@@ -13,12 +13,12 @@ final class Consumer: @unchecked Sendable {
     private struct Position {
         let partition: Int32
         var next: Int64
-        /// Where it has seen enough.
+        /// The offset at which reading stops.
         let end: Int64
         var retry = RetryWindow()
-        /// Why its last fetch failed.
+        /// Why the partition's last fetch failed.
         var failure: ClientError?
-        /// The fetcher that it belongs to.
+        /// The fetcher that the partition belongs to.
         var owner: ObjectIdentifier?
     }
 
@@ -55,7 +55,8 @@ final class Consumer: @unchecked Sendable {
         unassigned = Array(positions.indices)
     }
 
-    /// Connects to the leaders, and opens the sessions of a round trip, before the run's time.
+    /// Connects to the leaders, and opens the sessions of a round trip, before the measurement
+    /// begins.
     func prepare() async throws(ClientError) {
         for fetcher in assign() {
             do {
@@ -206,7 +207,7 @@ final class Consumer: @unchecked Sendable {
             }
         }
         context.tally.requests += 1
-        // An empty response took as long as it was told to wait, which says nothing.
+        // An empty response took the maximum wait time, so its latency is not recorded.
         guard records > 0 else { return }
         context.tally.latency.record(now - sent)
         plan.progress.consumed(records)
@@ -265,7 +266,7 @@ final class Consumer: @unchecked Sendable {
         // A session for one partition would save nothing, and take a place in the broker's cache.
         if version >= 7, positions.count > 1 { session.stamp(&request) }
         if !session.isOpen {
-            // The one that had its turn goes last, so that a full response starves none.
+            // The partition that was first goes last, so that a full response starves none.
             fetcher.slots.append(fetcher.slots.removeFirst())
         } else if !session.forgotten.isEmpty {
             var forgotten = FetchRequest.ForgottenTopic()

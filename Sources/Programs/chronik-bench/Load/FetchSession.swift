@@ -8,7 +8,7 @@ import KafkaProtocol
 struct FetchSession {
     private var id: Int32 = 0
     private var epoch: Int32 = 0
-    /// What the broker has yet to learn, as the consumer numbers its partitions.
+    /// The changes that the broker has yet to learn, by the consumer's own partition numbers.
     var changed: [Int] = []
     var forgotten: [Int] = []
 
@@ -20,7 +20,7 @@ struct FetchSession {
             || errorCode == ErrorCode.invalidFetchSessionEpoch.rawValue
     }
 
-    /// Makes the request the next of this session, or asks for one.
+    /// Makes the request the next of this session, or makes it ask for a new session.
     func stamp(_ request: inout FetchRequest) {
         (request.sessionId, request.sessionEpoch) = (id, epoch)
     }

@@ -3,13 +3,13 @@ import Platform
 /// The records of a keyed load: they go to the partitions in turn, as keys spread them.
 struct KeyedPlan: Sendable {
     let partitions: Int
-    /// The most records of a batch.
+    /// The maximum number of records in a batch.
     let batchRecords: Int
     /// The records of all partitions; `Int.max` if only the time ends the run.
     let records: Int
     /// How long the oldest record waits for others: until its batch is full, or the linger time.
     let delay: Int64
-    /// From one record of a partition to the next; 0 without a rate.
+    /// The time from one record of a partition to the next; 0 without a rate.
     let spacing: Int64
     /// How long new batches are made without a rate.
     let duration: Int64?
@@ -38,7 +38,7 @@ struct KeyedPlan: Sendable {
         return schedule?.departure(of: record, from: partition) ?? 0
     }
 
-    /// The records of a batch whose first one has been due for `age`.
+    /// The number of records in a batch whose first record has been due for `age`.
     func count(from first: Int, of partition: Int, age: Int64) -> Int {
         let due = spacing > 0 ? Int(age / spacing) + 1 : .max
         return min(due, batchRecords, quota(of: partition) - first)

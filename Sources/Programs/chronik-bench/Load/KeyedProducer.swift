@@ -22,7 +22,7 @@ final class KeyedProducer: @unchecked Sendable {
     }
 
     private struct Partition {
-        /// Where its batches in flight went.
+        /// The link that carries the partition's batches in flight.
         var link: Link?
         /// The records that have been put into batches.
         var batched = 0
@@ -35,8 +35,8 @@ final class KeyedProducer: @unchecked Sendable {
 
     private enum State {
         case unassigned
-        /// One batch at a time: a broker takes any sequence number from a producer that it does
-        /// not know, so a batch that overtook a refused one would make that a duplicate.
+        /// Sends one batch at a time: a broker accepts any sequence number from an unknown
+        /// producer, so a batch that overtook a refused one would make that one a duplicate.
         case probing
         case streaming
     }
@@ -169,7 +169,7 @@ final class KeyedProducer: @unchecked Sendable {
         }
     }
 
-    /// Takes the partition from its link, or ends the run if it may not be retried.
+    /// Unassigns the partition from its link, or ends the run if it may not be retried.
     private func failed(_ index: Int, _ error: ClientError) {
         guard !isFinished else { return }
         defer { wakeup.signal() }
@@ -295,7 +295,7 @@ final class KeyedProducer: @unchecked Sendable {
         (request.acks, request.timeoutMs, request.topicData) = (-1, 30_000, [topic])
         let id = link.connection.nextCorrelationID()
         if link.inFlight.isEmpty { link.connection.setTimeout(ClientSettings.bench.requestTimeout) }
-        // Before the write: the response may be here before the write comes back.
+        // Recorded before the write, because the response may arrive before the write returns.
         link.inFlight.append((id, batches.count))
         do {
             let clientID = ClientSettings.bench.clientID

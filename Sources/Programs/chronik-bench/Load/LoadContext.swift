@@ -2,7 +2,7 @@ import KafkaClient
 import KafkaProtocol
 import Platform
 
-/// What the producers, or the consumers, of one event loop share.
+/// The state that the producers, or the consumers, of one event loop share.
 final class LoadContext: @unchecked Sendable {
     // Unchecked: confined to `loop`.
     let loop: EventLoop

@@ -1,9 +1,9 @@
 import Platform
 
-/// Wakes sleepers of one loop at a moment, more finely than the loop's own timers of a millisecond.
+/// Wakes sleepers of one loop at a deadline, more precisely than the loop's millisecond timers.
 ///
-/// A thread of its own sleeps until the earliest; all that are due by then are woken together, so
-/// that the number of wake-ups stays bounded however many requests are due.
+/// A dedicated thread sleeps until the earliest deadline. All sleepers that are due by then are
+/// woken together, so that the number of wake-ups stays bounded however many requests are due.
 final class Pacer: @unchecked Sendable {
     // Unchecked: all but the worker is confined to `loop`.
     private let loop: EventLoop
@@ -16,7 +16,7 @@ final class Pacer: @unchecked Sendable {
         self.worker = worker
     }
 
-    /// Returns at `deadline` or soon after; at once, and false, if it has passed.
+    /// Returns at `deadline` or soon after; returns false at once if it has passed.
     func sleep(until deadline: Int64) async -> Bool {
         if loop.clock.monotonicNanoseconds >= deadline { return false }
         await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in

@@ -1,7 +1,7 @@
 import Compression
 import KafkaClient
 
-/// What all producers together are to send.
+/// The work of all producers together.
 struct ProducePlan: Sendable {
     let layout: TopicLayout
     let acks: Int16
@@ -11,13 +11,13 @@ struct ProducePlan: Sendable {
     let recordBytes: Int
     let recordsPerRequest: Int
     let codec: Codec
-    /// Whether consumers read from each batch when it left.
+    /// Whether consumers read each batch's send time from it.
     let measuresEndToEnd: Bool
     let retryTimeout: Int64
-    /// Records of all producers; `nil` until the time is over.
+    /// The number of records of all producers; `nil` to send until the time is over.
     let records: Int?
     let durationNanoseconds: Int64?
-    /// When each request leaves; `nil` as soon as it may.
+    /// When each request is sent; `nil` to send as soon as possible.
     let schedule: SendSchedule?
     /// Set if the one producer is a ``KeyedProducer``.
     let keyed: KeyedPlan?
@@ -66,7 +66,8 @@ struct ProducePlan: Sendable {
         )
     }
 
-    /// Requests of one producer: an equal share, the first ones taking one more of the rest.
+    /// The number of requests of one producer: an equal share, with the remainder going to the
+    /// first ones.
     func requests(of producer: Int) -> Int {
         guard let records else { return .max }
         let requests = (records + recordsPerRequest - 1) / recordsPerRequest

@@ -28,15 +28,15 @@ struct ProduceTemplate: @unchecked Sendable {
     private let frame: ByteSlice
     private let partitionOffset: Int
     private let batchOffset: Int
-    /// Where the moment of departure lies, if the values are large enough to have one.
+    /// The offset of the send time, if the values are large enough to hold one.
     private let markerOffset: Int?
-    /// End of what changes and is covered by the CRC.
+    /// The end of the variable bytes that the CRC covers.
     private let variableEnd: Int
     private let splice: ChecksumSplice
     private let envelope: Envelope
-    /// For each request's batch, which the frame then holds uncompressed.
+    /// Compresses each request's batch, which the frame then holds uncompressed.
     private let compressor: Compressor?
-    /// Length of a batch as it is sent; about, if each is compressed anew.
+    /// The length of a batch as it is sent; approximate if each is compressed anew.
     let batchBytes: Int
 
     private struct Envelope {
@@ -45,7 +45,7 @@ struct ProduceTemplate: @unchecked Sendable {
         let version: Int16
     }
 
-    /// What one request differs from the next in.
+    /// The fields that differ from one request to the next.
     struct Variables {
         var correlationID: Int32
         var partition: Int32
@@ -123,7 +123,7 @@ struct ProduceTemplate: @unchecked Sendable {
         )
     }
 
-    /// Makes the frame say this; what was written to a socket before is not affected.
+    /// Patches the variables into the frame; bytes already written to a socket are not affected.
     func prepare(_ variables: Variables) {
         frame.patchBigEndian(variables.correlationID, at: Self.correlationOffset)
         frame.patchBigEndian(variables.partition, at: partitionOffset)
@@ -140,7 +140,7 @@ struct ProduceTemplate: @unchecked Sendable {
         return frame[batchOffset..<batchOffset + RecordBatch.lengthPrefixBytes + Int(length)]
     }
 
-    /// When the batch left, if this program made it.
+    /// The batch's send time, if this program made it.
     static func departure(of batch: RecordBatch) -> Int64? {
         guard batch.codec == 0, batch.bytes.count >= RecordBatch.headerBytes + 6 + markerBytes
         else {

@@ -12,7 +12,7 @@ import Platform
 final class Producer: @unchecked Sendable {
     // Unchecked: confined to the context's loop.
     private struct Batch {
-        /// Place among this producer's batches, from 0.
+        /// The index among this producer's batches, from 0.
         let number: Int
         /// Index into `partitions`.
         let slot: Int
@@ -35,7 +35,7 @@ final class Producer: @unchecked Sendable {
         }
     }
 
-    /// Place among all producers, from 0.
+    /// The index among all producers, from 0.
     let number: Int
     private let plan: ProducePlan
     private let context: LoadContext
@@ -81,14 +81,15 @@ final class Producer: @unchecked Sendable {
 
     /// Waits until a new batch may be sent; false if the producer has given up.
     func waitForSlot() async -> Bool {
-        // A broker takes any sequence number from a producer that it does not know. If a
-        // partition's second batch overtook a refused first one, that could never be retried.
+        // A broker accepts any sequence number from an unknown producer. If a partition's second
+        // batch overtook a refused first one, the first could never be retried.
         let endsFirstRound = plan.isIdempotent && sentBatches == partitions.count
         await wait(forFewerThan: endsFirstRound ? 1 : plan.inFlight)
         return !hasGivenUp
     }
 
-    /// Retries what fails until shortly before `departure`, which the caller's pacer then meets.
+    /// Retries failed batches until shortly before `departure`, which the caller's pacer then
+    /// meets.
     func retryFailures(until departure: Int64) async {
         while inFlight > 0 || !awaitingRetry.isEmpty {
             let spare = departure - context.now - RetryWindow.backoff
@@ -161,7 +162,7 @@ final class Producer: @unchecked Sendable {
         } catch {
             return failed(batch, error)
         }
-        // Before the write: the response may be here before the write comes back.
+        // Recorded before the write, because the response may arrive before the write returns.
         if plan.acks != 0 {
             link.inFlight.append(batch)
             inFlight += 1
@@ -180,7 +181,7 @@ final class Producer: @unchecked Sendable {
 
     // MARK: Routes
 
-    /// Follows the cached leaders; only while nothing is in flight.
+    /// Updates the routes from the cached leaders; call it only while nothing is in flight.
     private func route() async {
         var found: [SocketAddress: Result<Link, ClientError>] = [:]
         var used: [Link] = []

@@ -1,12 +1,12 @@
-/// When each request of an open-loop run is meant to leave, whatever became of those before.
+/// When each request of an open-loop run is due, regardless of earlier requests.
 ///
 /// The producers take turns, so that the requests of all together are evenly spaced. Latencies are
-/// measured from these moments: a request that had to wait for a slow one shows the wait.
+/// measured from these times: a request that had to wait for a slow one shows the wait.
 struct SendSchedule: Sendable, Equatable {
     let nanosecondsPerRequest: Double
     let producers: Int
 
-    /// `rate` is in records a second, over all producers.
+    /// `rate` is in records per second, over all producers.
     init(rate: Double, recordsPerRequest: Int, producers: Int) {
         precondition(rate > 0 && recordsPerRequest > 0 && producers > 0, "rate \(rate)")
         nanosecondsPerRequest = Double(recordsPerRequest) * 1e9 / rate

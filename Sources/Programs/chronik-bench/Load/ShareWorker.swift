@@ -27,7 +27,7 @@ actor ShareWorker: LoopActor {
         loop = cluster.loop
     }
 
-    /// Returns once it has partitions, or why it has none.
+    /// Returns once the member has partitions, or with the reason why it has none.
     func join() async -> ClientError? {
         do throws(ClientError) {
             let consumer = try await ShareConsumer(
@@ -51,7 +51,7 @@ actor ShareWorker: LoopActor {
 
     func leave() async { await consumer.take()?.close() }
 
-    /// Its records are those whose acceptance the broker has confirmed.
+    /// The tally counts the records whose acceptance the broker has confirmed.
     func run(_ progress: ShareLoadProgress) async -> Tally {
         var tally = Tally()
         guard let consumer else { return tally }

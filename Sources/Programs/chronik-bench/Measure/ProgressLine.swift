@@ -1,6 +1,6 @@
 import Platform
 
-/// A line a second on standard error, about what happened since the last one.
+/// Prints one line per second on standard error, about the time since the last line.
 struct ProgressLine {
     private var last = Tally()
     private var lastMoment: Int64 = 0

@@ -39,7 +39,7 @@ struct QuantileHistogram: Sendable {
         sum += other.sum
     }
 
-    /// What was recorded since `earlier`, a copy made before; the maximum is that of all.
+    /// The values recorded since `earlier`, an older copy; the maximum is that of all values.
     func since(_ earlier: QuantileHistogram) -> QuantileHistogram {
         var difference = self
         for index in counts.indices { difference.counts[index] -= earlier.counts[index] }
@@ -68,7 +68,7 @@ struct QuantileHistogram: Sendable {
     }
 
     private static func upperBound(of index: Int) -> Int64 {
-        // Buckets of the first two powers are one wide, those of each further twice the last.
+        // Buckets of the first two powers are one wide, and each further power doubles the width.
         let shift = max(0, (index >> subBucketBits) - 1)
         let lower = Int64(index - (shift << subBucketBits)) << Int64(shift)
         return lower + (1 << Int64(shift)) - 1

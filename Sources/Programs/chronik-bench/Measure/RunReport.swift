@@ -1,6 +1,6 @@
 import Platform
 
-/// What a run found, as a table for people or one JSON object.
+/// The results of a run, as a table for people or one JSON object.
 struct RunReport: Sendable {
     private static let quantiles: [(name: String, fraction: Double)] = [
         ("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("p99.99", 0.9999),
@@ -12,12 +12,12 @@ struct RunReport: Sendable {
     let sent: Int
     let acknowledged: Int
     let tally: Tally
-    /// Of the consumers of a round trip.
+    /// The tally of the consumers of a round trip.
     let consumed: Tally?
     let processor: ProcessorTime
     var topics = CreatedTopics.Outcome()
 
-    /// Every record arrived where it should, if need be after retries.
+    /// Whether every record arrived where it should, possibly after retries.
     var isComplete: Bool {
         let expected = acknowledged * settings.consumerGroups
         let arrived =

@@ -1,4 +1,4 @@
-/// What one worker has counted so far; those of all workers add up.
+/// The counts of one worker so far; those of all workers add up.
 struct Tally: Sendable {
     var sentRecords = 0
     /// Acknowledged by the broker, or consumed.
@@ -14,11 +14,11 @@ struct Tally: Sendable {
     var errors: [String: Int] = [:]
     /// Failed attempts that were repeated, by reason.
     var retries: [String: Int] = [:]
-    /// Request to answer; in an open loop from the moment the request was meant to leave.
+    /// The time from request to response; in an open loop, from when the request was due.
     var latency = QuantileHistogram()
     /// How late this program itself woke to send requests of an open loop.
     var lateness = QuantileHistogram()
-    /// Departure of a batch to its arrival at a consumer.
+    /// The time from a batch's departure to its arrival at a consumer.
     var endToEnd = QuantileHistogram()
 
     var distinctRecords: Int { records - repeatedRecords }

@@ -3,12 +3,12 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// A connection that writes metadata, one request at a time, to the broker that decides it.
+/// A connection that writes metadata to the controller, one request at a time.
 final class MetadataClient {
     enum Operation: Sendable {
-        /// Makes a topic of its own.
+        /// Creates a new topic.
         case createTopic
-        /// Sets a key of a topic that there is.
+        /// Sets a key of an existing topic.
         case alterConfigs
     }
 
@@ -16,7 +16,7 @@ final class MetadataClient {
     /// `nil` after a retriable failure: the controller may be another broker by now.
     private var connection: BrokerConnection?
     private let settings: BenchSettings
-    /// What its topics' names begin with.
+    /// The prefix of the client's topic names.
     private let prefix: String
     private var made = 0
     private(set) var created = CreatedTopics()
@@ -35,12 +35,12 @@ final class MetadataClient {
         if let connection { return connection }
         let opened = try await cluster.connectToController()
         connection = opened
-        // A run with many clients is to have one connection for each.
+        // A run with many clients must have only one connection per client.
         cluster.close()
         return opened
     }
 
-    /// Does it once, with retries; `onRetry` is given the error that each one follows.
+    /// Performs one operation, with retries; `onRetry` gets the error that precedes each retry.
     func perform(_ operation: Operation, onRetry: (ClientError) -> Void) async throws(ClientError) {
         let number = made
         made += 1

@@ -43,7 +43,7 @@ struct MetadataRun {
         _ workers: [MetadataWorker],
         brokers: [SocketAddress]
     ) async throws(ClientError) -> MetadataReport {
-        // Another run may have been here before.
+        // The time makes the names differ from those of an earlier run.
         let prefix = "\(settings.topic)-\(platform.clock.wallMilliseconds)"
         var report = MetadataReport(settings: settings)
         let duration = settings.effectiveDuration ?? .seconds(10)
@@ -60,8 +60,8 @@ struct MetadataRun {
         )
         for worker in single { await worker.close() }
         try await connect(settings.clients, of: workers, to: brokers, prefix: "\(prefix)-c")
-        // What they are to configure. Before many topics are made, since nodes are busy with the
-        // partitions of those for a while.
+        // Creates the topics to configure. This phase comes before many topics are created, since
+        // their partitions keep the nodes busy for a while.
         for worker in workers { try await worker.run(.createTopic, until: .max, limit: 1) }
         report.phases.append(
             try await phase(
@@ -142,7 +142,7 @@ struct MetadataRun {
     }
 }
 
-/// What a run found.
+/// The results of a metadata run.
 struct MetadataReport: Sendable {
     struct Phase: Sendable {
         let name: String
@@ -162,7 +162,7 @@ struct MetadataReport: Sendable {
     var phases: [Phase] = []
     var topics = CreatedTopics.Outcome()
 
-    /// Everything asked for was granted.
+    /// Whether every request succeeded.
     var isComplete: Bool { phases.allSatisfy { $0.tally.errors.isEmpty && $0.tally.writes > 0 } }
 
     var json: JSONValue {

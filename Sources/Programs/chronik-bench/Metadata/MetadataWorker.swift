@@ -31,8 +31,8 @@ actor MetadataWorker: LoopActor {
         clients.append(client)
     }
 
-    /// Every client writes, one request after another, until the time is over or it has made as
-    /// many as it may.
+    /// Has every client write, one request after another, until the time is over or it reaches
+    /// `limit`.
     func run(
         _ operation: MetadataClient.Operation,
         until deadline: Int64,
@@ -82,7 +82,7 @@ actor MetadataWorker: LoopActor {
     }
 }
 
-/// What became of the requests.
+/// The results of the requests.
 struct MetadataTally: Sendable {
     private(set) var latency = QuantileHistogram()
     private(set) var errors: [String: Int] = [:]
@@ -90,7 +90,7 @@ struct MetadataTally: Sendable {
 
     var writes: Int { Int(latency.count) }
 
-    /// A request was answered; only those that were granted count as writes.
+    /// Counts a response; only successful requests count as writes.
     mutating func count(_ nanoseconds: Int64, _ failure: String?) {
         if let failure {
             errors[failure, default: 0] += 1

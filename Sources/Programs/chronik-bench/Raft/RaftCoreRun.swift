@@ -3,12 +3,12 @@ import Raft
 
 /// Three replicas of a group in one thread.
 ///
-/// Every message is delivered at once, and every write is durable at once. What is left is what the
-/// core itself costs.
+/// Every message is delivered at once, and every write is durable at once, so only the cost of the
+/// Raft core remains.
 struct RaftCoreRun {
     static let entryBytes = 16
 
-    /// Entries proposed together; 1 makes each travel by itself.
+    /// The number of entries proposed together; with 1, each is sent by itself.
     let batch: Int
     let entries: Int
 
@@ -19,14 +19,14 @@ struct RaftCoreRun {
         var seconds = 0.0
         var processorSeconds = 0.0
 
-        /// The thread does nothing else, so this is what one core does.
+        /// The rate of one core, since the thread does nothing else.
         var perCoreSecond: Double { Double(committed) / max(1e-9, processorSeconds) }
     }
 
     func measure(clock: any Clock) throws(BenchError) -> Figures {
         var group = try InstantGroup()
         group.elect()
-        // The first ones fill what is allocated once.
+        // Warms up, so that one-time allocations are not measured.
         for _ in 0..<max(1, entries / 20 / batch) { try group.propose(batch) }
         let before = group.committed
         let messages = group.messages
@@ -130,7 +130,7 @@ private struct InstantGroup {
     }
 }
 
-/// Remembers how far it was written, in one term; nobody ever falls behind what is in memory.
+/// Records only its last index, in one term; no replica ever falls behind the entries in memory.
 private final class InstantDisk: RaftLogReader {
     private(set) var lastIndex = LogIndex.zero
     private var lastTerm = Term.zero

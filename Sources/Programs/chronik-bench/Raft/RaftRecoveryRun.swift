@@ -5,7 +5,7 @@ import Raft
 import RaftRuntime
 import WriteAheadLog
 
-/// Writes a log of many groups and measures how long it takes to have all of them back.
+/// Writes a log of many groups and measures how long it takes to recover all of them.
 ///
 /// The log is read past the page cache, as the broker reads it.
 struct RaftRecoveryRun: Sendable {
@@ -66,7 +66,7 @@ struct RaftRecoveryRun: Sendable {
             storage.setHardState(HardState(term: Term(1), vote: ReplicaID(1)))
             return storage.takeStaged()
         }
-        // A turn has an entry of each group, so that no two of a group are neighbours.
+        // Each turn has one entry per group, so that no two entries of a group are adjacent.
         for number in 0..<settings.entries {
             records.append(
                 WALRecord(
@@ -125,14 +125,14 @@ struct RaftRecoveryRun: Sendable {
         return figures
     }
 
-    /// The kernel keeps the peak since this was called.
+    /// Resets the kernel's record of the peak resident size.
     private static func resetPeak() {
         guard let file = fopen("/proc/self/clear_refs", "w") else { return }
         fputs("5", file)
         fclose(file)
     }
 
-    /// A line of the kernel's account of this process, in bytes.
+    /// A value from `/proc/self/status`, in bytes.
     private static func status(_ name: String) -> Int {
         guard let file = fopen("/proc/self/status", "r") else { return 0 }
         defer { fclose(file) }

@@ -7,19 +7,19 @@ import RaftGRPC
 import RaftRuntime
 import Synchronization
 
-/// Where connections that speak gRPC are let in.
+/// Accepts the connections that speak gRPC.
 ///
-/// gRPC takes a moment, threads and memory to start; that happens with the first connection, on a
-/// thread where nobody waits for it.
+/// Starting gRPC takes time, threads and memory, so it happens with the first connection, on a
+/// thread that nothing waits for.
 final class CallListener: Sendable {
     private static let log = Logger("raft-calls")
 
-    /// Relayed connections at once; more are closed.
+    /// The limit on concurrent relayed connections; further ones are closed.
     private static let maxRelayed = 256
 
     private let server: GRPCServer
     private let isSecured: Bool
-    /// Where gRPC listens for what is relayed, once it does.
+    /// The address at which gRPC listens for relayed connections, once it does.
     private let inner = Mutex<SocketAddress?>(nil)
     private let relayed = Atomic(0)
     private let limiter: LogLimiter
@@ -56,13 +56,13 @@ final class CallListener: Sendable {
         server = GRPCServer(service, configuration)
     }
 
-    /// Has gRPC listen by itself, as it must where it is to secure connections.
+    /// Makes gRPC listen by itself, which it needs in order to secure connections.
     func listen(on address: SocketAddress) throws { _ = try server.listen(on: address) }
 
-    /// Serves a connection, of which `read` was read already: nothing in the clear.
+    /// Serves a connection from which `read` was already read; without TLS that is empty.
     ///
-    /// TLS is gRPC's own, and gRPC takes it only where it listens: such a connection is relayed to
-    /// a loopback port, where nobody finds more than on the Raft port itself.
+    /// gRPC terminates TLS itself, and only on its own listeners. So a TLS connection is relayed to
+    /// a loopback port, which exposes no more than the Raft port itself.
     func enter(_ connection: AcceptedConnection, read: ByteSlice = ByteSlice()) {
         let isLate = worker.withLock { worker in
             guard !isClosed.load(ordering: .relaxed) else { return true }

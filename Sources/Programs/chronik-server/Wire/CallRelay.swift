@@ -1,13 +1,13 @@
 import Bytes
 import Platform
 
-/// Carries the bytes of a connection to where gRPC listens, and back, and changes none.
+/// Relays the bytes of a connection unchanged to gRPC's listener, and back.
 enum CallRelay {
     private static let blockBytes = 64 << 10
 
     /// Returns when either side has ended; both are closed then.
     ///
-    /// What was read of the connection already, `first`, is carried first.
+    /// `first`, the bytes already read from the connection, is relayed first.
     static func run(
         _ caller: Socket,
         first: ByteSlice,
@@ -18,7 +18,7 @@ enum CallRelay {
         do {
             server = try await loop.connect(address)
         } catch {
-            // Only while gRPC is being stopped.
+            // This fails only while gRPC is being stopped.
             return caller.close()
         }
         let back = Task.immediate(executorPreference: loop) {
@@ -42,11 +42,12 @@ enum CallRelay {
                 let count = try await source.read(into: freeSpace)
                 if count == 0 { break }
                 try await sink.write(ByteRope(block.slice(0..<count)))
-                // Between fast peers neither socket waits, and the loop has other work.
+                // Yields, because between fast peers neither socket waits, and the loop has other
+                // work.
                 if count == blockBytes { await loop.sleep(nanoseconds: 0) }
             }
         } catch {
-            // Whichever side it was, the other learns by the end of its connection.
+            // Whichever side failed, the other sees its connection end.
         }
         source.close()
         sink.close()

@@ -38,7 +38,7 @@ struct CallSecurity: CallAuthenticator {
 
     let secret: SharedSecret?
     private let certificates: Certificates?
-    /// What a token is the proof of; no message of the framed handshake begins like it.
+    /// The message that a token proves; no message of the framed handshake begins like it.
     private let tokenMessage: ByteSlice
     private let limiter: LogLimiter
 
@@ -69,7 +69,7 @@ struct CallSecurity: CallAuthenticator {
         throw refusal
     }
 
-    /// The member list decides by itself whose certificate counts.
+    /// Checks only the token; the member list decides by itself which certificates it accepts.
     func checkMemberCall(token: ByteSlice?) throws {
         guard let secret else { return }
         if let token {

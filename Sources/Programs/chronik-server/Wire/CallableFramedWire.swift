@@ -6,7 +6,7 @@ import RaftRuntime
 import Synchronization
 import TLS
 
-/// Frames between the nodes; on the same port gRPC for whoever speaks that.
+/// The framed transport between the nodes, plus gRPC on the same port for callers that use it.
 final class CallableFramedWire: ClusterWire {
     private let settings: WireSettings
     private let security: CallSecurity?

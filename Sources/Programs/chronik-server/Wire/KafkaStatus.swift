@@ -5,7 +5,7 @@ import RaftGRPC
 import RaftRuntime
 
 extension RaftCallError {
-    /// What Kafka's clients would be told, in the terms of gRPC.
+    /// Maps Kafka's errors to gRPC statuses.
     ///
     /// | Kafka | gRPC |
     /// |---|---|

@@ -8,7 +8,7 @@ import Raft
 import RaftGRPC
 import RaftRuntime
 
-/// How the service names a node; 0 for none.
+/// The id by which the service names a node; 0 for none.
 private func raftID(_ node: Int32?) -> UInt64 {
     guard let node, node >= 0 else { return 0 }
     return ReplicaID(node: node).rawValue
@@ -50,7 +50,8 @@ extension TopicState {
         partitions = topic.partitions.map(PartitionState.init)
     }
 
-    /// The metadata's own log, of which the metadata says nothing; `nil` before its group starts.
+    /// Describes the metadata's own log, which the metadata does not list; `nil` before its group
+    /// starts.
     init?(metadata view: ClusterNode.View) {
         guard let group = view.group else { return nil }
         self.init()

@@ -6,7 +6,7 @@ import Raft
 import RaftGRPC
 import RaftRuntime
 
-/// What a node does for those who call its `RaftService`.
+/// Serves the calls to a node's `RaftService`.
 final class NodeCallHandler: RaftServiceHandler {
     private let node: ClusterNode
     private let replicas: HostedReplicas

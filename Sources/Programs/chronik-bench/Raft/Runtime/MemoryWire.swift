@@ -25,7 +25,7 @@ final class MemoryWire: Sendable {
         ends.withLock { $0[id] = delegate }
     }
 
-    /// Nothing arrives anywhere any more.
+    /// Stops all deliveries.
     func cut() { ends.withLock { $0 = [:] } }
 
     func end(of id: ReplicaID) -> any RaftTransport { End(self, id) }

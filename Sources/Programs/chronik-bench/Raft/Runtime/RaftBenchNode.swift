@@ -8,7 +8,7 @@ import WriteAheadLog
 final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
     // Unchecked: confined to `loop`, apart from what is Sendable itself.
     static let entryBytes = 16
-    /// Entries a group keeps for followers that are behind, and how many pass between two cuts.
+    /// The number of entries that a group keeps for lagging followers, and between two truncations.
     private static let keptEntries = 64
 
     let id: ReplicaID
@@ -18,7 +18,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
     let committed = Counter()
     /// Proposals whose outcome is not known, or that were refused.
     let failed = Counter()
-    /// Groups that lead here and are ready.
+    /// The number of groups whose ready leader is this node.
     let leading = Gauge()
     private let wal: GroupCommitWAL
     private let manager: RaftReplicaManager
@@ -62,7 +62,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
             placement: { _ in 0 }
         )
         wire.connect(id, dispatcher)
-        // The loop lives as long as the process and knows the manager until then.
+        // The loop runs as long as the process, and keeps the manager alive until then.
         loop.atEndOfTurn { [manager] in withExtendedLifetime(manager) {} }
     }
 
@@ -85,7 +85,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
         dispatcher.follow(membership.voters)
     }
 
-    /// Has this node lead its share of the groups.
+    /// Makes this node campaign for its share of the groups.
     func campaign(share: UInt64, of count: UInt64) {
         for replica in manager.all where replica.group % count == share { replica.campaign() }
     }
@@ -103,7 +103,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
 
     // MARK: Proposals
 
-    /// Keeps one entry of each group that leads here under way.
+    /// Keeps one entry in flight for each group that this node leads.
     func beginProposing() {
         isProposing = true
         for replica in manager.all where replica.isReadyLeader { propose(on: replica) }
@@ -123,7 +123,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
         }
     }
 
-    // MARK: The end
+    // MARK: Stopping
 
     func stop() {
         isProposing = false
@@ -146,7 +146,7 @@ final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
     }
 }
 
-/// Does nothing with what is committed.
+/// Ignores the committed entries.
 private final class CountingMachine: StateMachine {
     private(set) var lastApplied: LogIndex
 

@@ -1,21 +1,21 @@
 import Platform
 import RaftRuntime
 
-/// What many groups of three replicas cost while nothing happens, and how many entries they commit.
+/// Measures what many groups of three replicas cost while idle, and how many entries they commit.
 struct RaftRuntimeRun {
     struct Idle: Sendable {
         var groups = 0
         var electionSeconds = 0.0
-        /// From the last election to the last group that falls silent.
+        /// The time from the last election until the last group quiesces.
         var silenceSeconds = 0.0
         var seconds = 0.0
         var processorSeconds = 0.0
         var nodes = 0
         var wire = MemoryWire.Counts()
-        /// Replicas that were ticked when the time was over.
+        /// The number of replicas that were still ticked when the time was over.
         var active = 0
 
-        /// Of a core, for the whole process.
+        /// The processor use of the whole process, in percent of one core.
         var corePercent: Double { 100 * processorSeconds / max(1e-9, seconds) }
         var nodeCorePercent: Double { corePercent / Double(max(1, nodes)) }
     }
@@ -27,13 +27,13 @@ struct RaftRuntimeRun {
         var nodes = 0
         var committed = 0
         var failed = 0
-        /// Of all nodes together.
+        /// The sum over all nodes.
         var fdatasyncs = 0
         var logBytes = 0
         var wire = MemoryWire.Counts()
 
         var perSecond: Double { Double(committed) / max(1e-9, seconds) }
-        /// On each node, for every thousand entries that are committed and durable on all.
+        /// Per node and per thousand entries that are committed and durable on all nodes.
         var fdatasyncsPerThousand: Double {
             1_000 * Double(fdatasyncs) / Double(max(1, nodes)) / Double(max(1, committed))
         }
@@ -47,7 +47,7 @@ struct RaftRuntimeRun {
     var electionTicks = RaftConfig().electionTicks
     let progress: @Sendable (String) -> Void
 
-    /// What is asked for, of the same nodes, idle first.
+    /// Takes the requested measurements on the same nodes, the idle one first.
     func measure(idle: Bool, active: Bool) async throws(BenchError) -> (Idle?, Active?) {
         do {
             var config = RaftConfig()
@@ -112,7 +112,7 @@ struct RaftRuntimeRun {
     private func measureActive(_ trio: RaftTrio) async throws -> Active {
         progress("proposing in all of them")
         for node in trio.nodes { try await node.run { $0.beginProposing() } }
-        // The first ones wake the groups and fill what is allocated once.
+        // Warms up: the first entries wake the groups and cause one-time allocations.
         await trio.pass(nanoseconds / 5)
         var figures = Active(groups: groups)
         figures.nodes = trio.nodes.count

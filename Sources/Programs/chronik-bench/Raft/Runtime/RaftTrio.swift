@@ -6,7 +6,7 @@ import WriteAheadLog
 
 /// Three nodes of this process, each with a replica of every group.
 final class RaftTrio: Sendable {
-    /// How long the groups may take to have leaders, and to fall silent.
+    /// How long the groups may take to elect leaders, and to quiesce.
     private static let timeout = Int64.seconds(120)
     private static let interval = Int64.milliseconds(20)
 
