@@ -134,6 +134,7 @@ test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bu
 
 lint: setup-tests ## the layers of the modules, the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
 	scripts/check-layers
+	scripts/check-layouts
 	scripts/lint
 	swift format lint --strict --parallel --recursive $(SOURCES)
 
