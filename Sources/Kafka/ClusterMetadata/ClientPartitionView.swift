@@ -14,9 +14,9 @@ extension MetadataImage {
     /// The view never sends a client to a fenced broker.
     package func clientView(of partition: Partition) -> ClientPartitionView {
         let leadership = partition.leadership
-        let isAway = { (id: Int32) in self.broker(id).map(\.isFenced) ?? true }
-        let offline = partition.replicas.filter(isAway)
-        let hasLeader = leadership.leader >= 0 && !isAway(leadership.leader)
+        let isOffline = { (id: Int32) in self.broker(id).map(\.isFenced) ?? true }
+        let offline = partition.replicas.filter(isOffline)
+        let hasLeader = leadership.leader >= 0 && !isOffline(leadership.leader)
         return ClientPartitionView(
             leader: hasLeader ? leadership.leader : -1,
             leaderEpoch: leadership.epoch,

@@ -101,7 +101,7 @@ package struct ReplicaPlacement {
 
     /// Compared lexicographically, field by field.
     private struct Cost: Comparable {
-        let isAway: Int
+        let isOffline: Int
         let sameRack: Int
         let topic: Int
         let topicReplicas: Int
@@ -110,7 +110,7 @@ package struct ReplicaPlacement {
         let lot: UInt64
 
         static func < (left: Cost, right: Cost) -> Bool {
-            if left.isAway != right.isAway { return left.isAway < right.isAway }
+            if left.isOffline != right.isOffline { return left.isOffline < right.isOffline }
             if left.sameRack != right.sameRack { return left.sameRack < right.sameRack }
             if left.topic != right.topic { return left.topic < right.topic }
             if left.topicReplicas != right.topicReplicas {
@@ -127,7 +127,7 @@ package struct ReplicaPlacement {
     private func cost(of candidate: Candidate, beside chosen: [Int], index: Int32) -> Cost {
         let leads = chosen.isEmpty
         return Cost(
-            isAway: candidate.isUsable ? 0 : 1,
+            isOffline: candidate.isUsable ? 0 : 1,
             sameRack: candidate.rack.map { rack in chosen.count { candidates[$0].rack == rack } }
                 ?? 0,
             topic: leads ? candidate.share.preferred : candidate.share.replicas,

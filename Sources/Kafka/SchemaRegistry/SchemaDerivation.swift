@@ -10,8 +10,7 @@ extension SchemaIndex {
         normalized: Bool,
         in state: RegistryState
     ) throws(RegistryError) -> (text: String, fingerprints: [[UInt8]]) {
-        try respond(normalized ? "normalized form" : "form", about: source(of: content, in: state))
-        {
+        try result(normalized ? "normalized form" : "form", about: source(of: content, in: state)) {
             source,
             parser in
             var stored = content
@@ -37,10 +36,10 @@ extension SchemaIndex {
         in state: RegistryState,
         _ body: @escaping @Sendable (Schema) throws -> Value
     ) throws(RegistryError) -> Value {
-        try respond(name, about: source(of: content, in: state)) { try body($1.parse($0)) }
+        try result(name, about: source(of: content, in: state)) { try body($1.parse($0)) }
     }
 
-    private func respond<Value: Sendable>(
+    private func result<Value: Sendable>(
         _ name: String,
         about source: SchemaSource,
         _ body: @escaping @Sendable (SchemaSource, inout SchemaParser) throws -> Value

@@ -50,7 +50,7 @@ extension PartitionStatus {
     }
 }
 
-extension NodeFarewell {
+extension NodeChangeResult {
     /// The HTTP response; `fact` names the JSON member that is true on success.
     func response(of node: Int32, _ fact: String) -> AdminResponse {
         switch self {

@@ -38,11 +38,11 @@ package protocol AdminView: Sendable {
         isUnclean: Bool
     ) async -> LeadershipTransfer
     /// Gives up the data directory of a node that is down, so that another may take its place.
-    func replaceNode(_ id: Int32) async -> NodeFarewell
+    func replaceNode(_ id: Int32) async -> NodeChangeResult
     /// A draining node gets no new replica, and hands its leaderships over.
-    func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell
+    func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeChangeResult
     /// Permanently removes a node without replicas from the cluster; it must be down or draining.
-    func removeNode(_ id: Int32) async -> NodeFarewell
+    func removeNode(_ id: Int32) async -> NodeChangeResult
     /// Fences the clusters that this one was restored or copied from.
     func takeOverBucket() async -> BucketTakeover
     /// Returns once a recovery point that began after this call is in the object store.
@@ -53,7 +53,7 @@ package protocol AdminView: Sendable {
 }
 
 /// The result of a request to replace, drain or remove a node.
-package enum NodeFarewell: Sendable, Equatable {
+package enum NodeChangeResult: Sendable, Equatable {
     case done
     case unknownNode
     case refused(reason: String)

@@ -127,7 +127,7 @@ package struct SupportedAPIs {
                 calls: network,
                 metrics: ProxyMetrics(in: metrics)
             ) {
-                network.hears($0)
+                network.isLive($0)
             }
         }
         barrier = WriteBarrier(cache: cache)

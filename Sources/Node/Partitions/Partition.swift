@@ -384,9 +384,13 @@ package final class Partition: @unchecked Sendable {
 
     /// Transfers the leadership to the best follower, if there is one that can lead.
     func handOver() {
-        guard let heir = DiskFullStepDown.heir(of: replica.status, linked: replica.manager.peers)
+        guard
+            let successor = DiskFullStepDown.successor(
+                of: replica.status,
+                linked: replica.manager.peers
+            )
         else { return }
-        try? replica.transferLeadership(to: heir)
+        try? replica.transferLeadership(to: successor)
     }
 
     private func leadershipChanged(_ epoch: Int32?) {

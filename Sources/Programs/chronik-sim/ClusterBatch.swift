@@ -18,17 +18,17 @@ struct ClusterBatch {
         var next = settings.plan.seed
         let last = settings.isEndless ? UInt64.max : settings.seeds?.upperBound ?? next
         var taken = next
-        var underWay: [(seed: UInt64, process: Subprocess)] = []
+        var inFlight: [(seed: UInt64, process: Subprocess)] = []
         // The runs that have ended before an earlier seed, which is reported first.
-        var ended: [UInt64: (text: String, isWell: Bool)] = [:]
+        var ended: [UInt64: (text: String, succeeded: Bool)] = [:]
         while true {
-            while underWay.count < settings.processes, next <= last, goesOn {
-                underWay.append((next, try Subprocess.start(settings.arguments(seed: next))))
+            while inFlight.count < settings.processes, next <= last, goesOn {
+                inFlight.append((next, try Subprocess.start(settings.arguments(seed: next))))
                 next += 1
             }
-            guard !underWay.isEmpty else { break }
-            let place = Subprocess.awaitAny(of: underWay.map(\.process))
-            let (seed, process) = underWay.remove(at: place)
+            guard !inFlight.isEmpty else { break }
+            let place = Subprocess.awaitAny(of: inFlight.map(\.process))
+            let (seed, process) = inFlight.remove(at: place)
             ended[seed] = try process.finish()
             while let end = ended.removeValue(forKey: taken) {
                 take(taken, end)
@@ -48,7 +48,7 @@ struct ClusterBatch {
     /// An endless batch stops at its first violation.
     private var goesOn: Bool { !settings.isEndless || found.isEmpty }
 
-    private mutating func take(_ seed: UInt64, _ end: (text: String, isWell: Bool)) {
+    private mutating func take(_ seed: UInt64, _ end: (text: String, succeeded: Bool)) {
         runs += 1
         let tally = end.text.split(separator: "\n").compactMap { RunTally(line: $0) }.last
         if let tally {
@@ -58,7 +58,7 @@ struct ClusterBatch {
         if settings.isTallied {
             Output.write("\(seed) \(tally?.trace ?? "-") \(tally?.rule ?? "stopped itself")\n")
         }
-        guard !end.isWell else { return }
+        guard !end.succeeded else { return }
         let rule = tally?.rule ?? "stopped itself"
         if !settings.isTallied { Output.write("seed \(seed): \(rule)\n") }
         if let index = found.firstIndex(where: { $0.rule == rule }) {

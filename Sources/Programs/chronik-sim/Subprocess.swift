@@ -42,7 +42,7 @@ struct Subprocess {
     }
 
     /// Waits for the process, and returns its output and whether it succeeded.
-    func finish() throws(SimError) -> (text: String, isWell: Bool) {
+    func finish() throws(SimError) -> (text: String, succeeded: Bool) {
         defer { close(output) }
         let text = try Input.read(descriptor: output, name: "the run")
         var status: Int32 = 0

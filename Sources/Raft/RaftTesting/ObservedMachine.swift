@@ -6,22 +6,22 @@ import RaftRuntime
 final class TrialLedger: @unchecked Sendable {
     // Unchecked: a simulation runs on one thread.
     let seed: UInt64
-    private var responses: [LogIndex: ByteSlice] = [:]
+    private var results: [LogIndex: ByteSlice] = [:]
     private(set) var violation: TrialViolation?
 
     init(seed: UInt64) { self.seed = seed }
 
-    var entries: Int { responses.count }
+    var entries: Int { results.count }
 
     func broken(_ violation: TrialViolation) {
         if self.violation == nil { self.violation = violation }
     }
 
     func recordResult(_ response: ByteSlice, to index: LogIndex) {
-        if let known = responses[index] {
+        if let known = results[index] {
             if known != response { broken(.answersDiffer(seed: seed, index: index)) }
         } else {
-            responses[index] = response.copied()
+            results[index] = response.copied()
         }
     }
 

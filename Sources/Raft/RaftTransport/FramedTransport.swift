@@ -243,7 +243,9 @@ private actor Acceptor: LoopActor {
     }
 
     func run(_ listener: Listener) async {
-        await listener.acceptAll(on: loop, log: context.log, context.strangers) { place($0) }
+        await listener.acceptAll(on: loop, log: context.log, context.connectionLogLimiter) {
+            place($0)
+        }
     }
 
     private func place(_ accepted: AcceptedConnection) {

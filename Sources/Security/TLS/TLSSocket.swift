@@ -452,7 +452,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
     // MARK: Closing
 
     /// Sends `close_notify`; the peer's data can still be read.
-    func sayEnd() {
+    func sendCloseNotify() {
         guard !isBroken, !hasSaidEnd, !isFlushing else { return }
         hasSaidEnd = true
         ErrorQueue.clear()
@@ -462,7 +462,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
 
     override func close() {
         guard !isClosed else { return }
-        if SSL_is_init_finished(ssl) == 1 { sayEnd() }
+        if SSL_is_init_finished(ssl) == 1 { sendCloseNotify() }
         isClosed = true
         plain.close()
     }

@@ -208,7 +208,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
     }
 
     /// Whether the directory belongs, or may belong, to another topic of the same name.
-    package func isAnothers() throws(FileError) -> Bool {
+    package func belongsToOtherTopic() throws(FileError) -> Bool {
         let owner = try place.owner()
         return owner != .unnamed && owner != .topic(topicID)
     }

@@ -131,7 +131,7 @@ package struct ProducerTable: Sendable, Equatable {
     /// not overtake.
     private var refused = RecentProducers<(epoch: Int16, sequence: Int32)>()
     /// For each unknown producer, when it first sent a batch that does not start at sequence 0.
-    private var strangers = RecentProducers<(epoch: Int16, since: Int64)>()
+    private var unknownProducers = RecentProducers<(epoch: Int16, since: Int64)>()
     /// The milliseconds after which a missing batch will not be resent: the Java client's delivery
     /// timeout.
     ///
@@ -277,7 +277,9 @@ package struct ProducerTable: Sendable, Equatable {
             // The producer's first batch is missing, so its later batches must not be accepted
             // before it.
             if batch.producerID > forgottenThrough {
-                if batch.baseSequence == 0 || isLongStrange(batch, now: now) { return .new }
+                if batch.baseSequence == 0 || hasUnknownProducerTimedOut(batch, now: now) {
+                    return .new
+                }
                 guard batch.producerID < firstNewProducerID || lostBefore(batch) > .zero else {
                     return .rejected(.outOfOrderSequenceNumber)
                 }
@@ -333,12 +335,12 @@ package struct ProducerTable: Sendable, Equatable {
         return .sendAgain
     }
 
-    private mutating func isLongStrange(_ batch: RecordBatch, now: Int64) -> Bool {
-        if let known = strangers[batch.producerID], known.epoch == batch.producerEpoch {
-            strangers[batch.producerID] = known
+    private mutating func hasUnknownProducerTimedOut(_ batch: RecordBatch, now: Int64) -> Bool {
+        if let known = unknownProducers[batch.producerID], known.epoch == batch.producerEpoch {
+            unknownProducers[batch.producerID] = known
             return now - known.since >= Self.unknownProducerTimeout
         }
-        strangers[batch.producerID] = (batch.producerEpoch, now)
+        unknownProducers[batch.producerID] = (batch.producerEpoch, now)
         return false
     }
 
@@ -367,7 +369,7 @@ package struct ProducerTable: Sendable, Equatable {
     package mutating func stage(_ batch: RecordBatch, now: Int64) {
         guard batch.hasProducer else { return }
         if !refused.isEmpty { refused[batch.producerID] = nil }
-        if !strangers.isEmpty { strangers[batch.producerID] = nil }
+        if !unknownProducers.isEmpty { unknownProducers[batch.producerID] = nil }
         // An accepted batch that is not transactional has no open transaction before it.
         let (id, epoch) = (batch.producerID, batch.producerEpoch)
         let isOpen = batch.isTransactional && isInTransaction(id)
@@ -436,7 +438,7 @@ package struct ProducerTable: Sendable, Equatable {
         stagedTransactions = 0
         staged = [:]
         refused = RecentProducers()
-        strangers = RecentProducers()
+        unknownProducers = RecentProducers()
     }
 
     /// Forgets producers that have been idle since `moment`, in milliseconds since 1970, unless

@@ -32,7 +32,7 @@ package final class Bucket: Sendable {
         )
         ownership = PrefixOwnership(
             self.store,
-            silence: .milliseconds(silenceMilliseconds),
+            inactivityTimeout: .milliseconds(silenceMilliseconds),
             clock: loop.clock,
             generator: tokens
         )

@@ -67,7 +67,7 @@ struct ClusterClientTests {
 
     @Test func `an unresponsive broker times out without holding back the others' results`() throws
     {
-        brokers.script = { $0.api == .listGroups && $0.node == 1 ? .silence : nil }
+        brokers.script = { $0.api == .listGroups && $0.node == 1 ? .noResponse : nil }
         let results = try brokers.run { cluster in
             await cluster.send(
                 each: (0..<40).map { (ListGroupsRequest(), .broker($0 == 5 ? 1 : 2)) }

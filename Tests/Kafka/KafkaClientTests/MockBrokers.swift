@@ -27,7 +27,7 @@ final class MockBrokers: @unchecked Sendable {
         case body([UInt8])
         /// These bytes, then the end of the connection.
         case raw([UInt8])
-        case silence
+        case noResponse
     }
 
     /// `nil` for the default response.
@@ -109,7 +109,7 @@ final class MockBrokers: @unchecked Sendable {
                 case .message(let message): try message.encode(into: &writer, version: version)
                 case .body(let bytes): writer.write(ByteSlice(bytes))
                 case .raw(let bytes): return try await socket.write(ByteRope(ByteSlice(bytes)))
-                case .silence: continue
+                case .noResponse: continue
                 }
                 try await socket.write(writer.finishLengthPrefixed())
             }

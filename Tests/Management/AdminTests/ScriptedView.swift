@@ -126,15 +126,15 @@ final class ScriptedView: AdminView, Sendable {
         await transferLeadership(topic: topic, partition: partition, to: node ?? -1)
     }
 
-    func replaceNode(_ id: Int32) async -> NodeFarewell {
+    func replaceNode(_ id: Int32) async -> NodeChangeResult {
         id == 3 ? .done : id == 1 ? .refused(reason: "node 1 is alive") : .unknownNode
     }
 
-    func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell {
+    func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeChangeResult {
         await replaceNode(id)
     }
 
-    func removeNode(_ id: Int32) async -> NodeFarewell { await replaceNode(id) }
+    func removeNode(_ id: Int32) async -> NodeChangeResult { await replaceNode(id) }
 
     func transferLeadership(
         topic: String,

@@ -84,21 +84,21 @@ final class RaftServiceClient: Sendable {
         return try decode(try await response.value())
     }
 
-    private func call<Request: ProtobufMessage, HandlerResponse: ProtobufMessage>(
+    private func call<Request: ProtobufMessage, Response: ProtobufMessage>(
         _ method: RaftService.Method,
         _ request: Request,
         within nanoseconds: Int64
-    ) async throws(RaftCallError) -> HandlerResponse {
+    ) async throws(RaftCallError) -> Response {
         let response = PendingResponse<ByteSlice>()
         channel.call(method, request.encoded(), within: nanoseconds) { response.keep($0) }
         return try decode(try await response.value())
     }
 
-    private func decode<HandlerResponse: ProtobufMessage>(
+    private func decode<Response: ProtobufMessage>(
         _ bytes: ByteSlice
-    ) throws(RaftCallError) -> HandlerResponse {
+    ) throws(RaftCallError) -> Response {
         do throws(ProtobufError) {
-            return try HandlerResponse(protobuf: bytes)
+            return try Response(protobuf: bytes)
         } catch {
             throw .malformed("the response of the node called: \(error)")
         }

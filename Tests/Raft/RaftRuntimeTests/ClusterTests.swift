@@ -140,13 +140,13 @@ import Testing
         let cluster = try Cluster()
         try cluster.createGroup()
         let leader = try cluster.leader()
-        let heir = try #require(cluster.followers().first)
-        try leader.on { try $0?.transferLeadership(to: heir.id) }
-        #expect(cluster.run(500) { heir.replica()?.isReadyLeader == true })
+        let successor = try #require(cluster.followers().first)
+        try leader.on { try $0?.transferLeadership(to: successor.id) }
+        #expect(cluster.run(500) { successor.replica()?.isReadyLeader == true })
         try cluster.write(1, "a", "1")
         #expect(cluster.run(2_000) { cluster.isWhole() })
         #expect(throws: RaftError.rejected(.notAVoter(ReplicaID(9)))) {
-            try heir.on { try $0?.transferLeadership(to: ReplicaID(9)) }
+            try successor.on { try $0?.transferLeadership(to: ReplicaID(9)) }
         }
     }
 
@@ -166,7 +166,7 @@ import Testing
         #expect(cluster.run(1_000) { cluster.readyLeader().map { $0 !== leader } ?? false })
         // The successor was notified, and waits for no timeout.
         #expect(cluster.simulation.clock.now - start < .milliseconds(200))
-        #expect(leader.failures.keys.sorted() == [1, 2] && leader.isSilenced)
+        #expect(leader.failures.keys.sorted() == [1, 2] && leader.hasStoppedHeartbeats)
         #expect(cluster.run(2_000) { cluster.readyLeader(2).map { $0 !== leader } ?? false })
         try cluster.write(1, "c", "3")
         leader.disk.failure = nil

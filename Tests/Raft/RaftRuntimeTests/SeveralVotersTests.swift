@@ -226,7 +226,7 @@ import Testing
     @Test func `what may rest goes along with what is staged next`() throws {
         let storage = WALRaftStorage.bootstrapped(group: 7, membership: Self.membership)
         #expect(storage.hasPending)
-        storage.letPendingRest()
+        storage.deferPending()
         var records: [WALRecord] = []
         #expect(!storage.hasPending && storage.takePending(into: &records) == 0)
         #expect(storage.oldestFile == .max, "it keeps no file")

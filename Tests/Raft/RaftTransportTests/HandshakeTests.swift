@@ -62,7 +62,7 @@ extension Simulations {
                 versions: 1...2,
                 refusal: .duplicateNode,
                 responder: .init(cluster: "c", node: ReplicaID(7), incarnation: 8),
-                rival: PeerIncarnation(incarnation: 9, directory: "d")
+                conflicting: PeerIncarnation(incarnation: 9, directory: "d")
             )
             #expect(
                 try HelloResponse.read(response.bytes.dropFirst(Envelope.headerBytes)) == response
@@ -141,7 +141,7 @@ extension Simulations {
             let (sent, response) = try wire.asStranger { [hello] loop in
                 (hello, try await RawCaller.call(Wire.address(2), on: loop, hello).response)
             }
-            #expect(response.rival == PeerIncarnation(incarnation: 20, directory: "known"))
+            #expect(response.conflicting == PeerIncarnation(incarnation: 20, directory: "known"))
             let text = "\(HandshakeRefusal(.duplicateNode, of: sent, by: response))"
             #expect(text.contains("node 1 started at 30 with data directory other"))
             #expect(text.contains("node 1 started at 20 with data directory known"))

@@ -99,7 +99,7 @@ import Testing
         try await meet { caller, called, _ in
             let speaker = try #require(caller as? TLSSocket)
             try await caller.say("last words")
-            speaker.sayEnd()
+            speaker.sendCloseNotify()
             #expect(try await called.hear(100) == "last words")
             #expect(try await called.peek() == nil)
             try await called.say("amen")

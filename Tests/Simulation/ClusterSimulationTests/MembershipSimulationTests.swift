@@ -10,6 +10,6 @@ extension ClusterSimulationTests {
         let plan = ClusterPlan(seed: 13, seconds: 6, faults: faults)
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
-        #expect(outcome.injector.contains { $0.name == "membership" } && outcome.produced > 0)
+        #expect(outcome.faultCounts.contains { $0.name == "membership" } && outcome.produced > 0)
     }
 }

@@ -22,7 +22,7 @@ extension ClusterSimulationTests {
         )
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
-        #expect(outcome.injector.contains { $0 == ("restores", 1) })
+        #expect(outcome.faultCounts.contains { $0 == ("restores", 1) })
     }
 
     @Test func `a wrong bucket, a copy and a rehearsal leave a cluster its records and backups`() {
@@ -34,8 +34,8 @@ extension ClusterSimulationTests {
         plan.nodes = 1
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
-        #expect(outcome.injector.contains { $0 == ("cloned-clusters", 1) })
-        #expect(outcome.injector.contains { $0 == ("rehearsals", 1) })
+        #expect(outcome.faultCounts.contains { $0 == ("cloned-clusters", 1) })
+        #expect(outcome.faultCounts.contains { $0 == ("rehearsals", 1) })
     }
 
     @Test func `the store's faults come with a store, and leave the seed's other faults alone`() {

@@ -53,7 +53,7 @@ extension ClusterSimulationTests {
             node.kill()
             world.perform { await $0.create("missed", 1, replicas: 2, configs: []) }
             world.pass(.seconds(4))
-            let elected = world.counts.reigns
+            let elected = world.counts.leaderEpochs
             node.start()
             for other in world.nodes where other !== node {
                 world.pass(.milliseconds(100))
@@ -62,7 +62,7 @@ extension ClusterSimulationTests {
                 other.start()
             }
             world.expect("it has the metadata", within: 10) { node.image.topic("missed") != nil }
-            world.expect("leaders have changed") { world.counts.reigns > elected }
+            world.expect("leaders have changed") { world.counts.leaderEpochs > elected }
         }
     }
 

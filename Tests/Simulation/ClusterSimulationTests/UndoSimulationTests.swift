@@ -11,7 +11,7 @@ extension ClusterSimulationTests {
         plan.hasUndo = true
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
-        #expect(outcome.injector.map(\.name) == ["wrong-settings", "wrong-clock"])
+        #expect(outcome.faultCounts.map(\.name) == ["wrong-settings", "wrong-clock"])
         let acts = UndoRound.Mistake.allCases.map(CoverageMark.made)
         #expect(outcome.marks.filter { acts.contains($0.mark) }.reduce(0) { $0 + $1.count } >= 2)
     }

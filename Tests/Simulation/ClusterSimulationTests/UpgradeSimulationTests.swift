@@ -8,6 +8,6 @@ extension ClusterSimulationTests {
         let plan = ClusterPlan(seed: seed, seconds: 20, faults: [.upgrades, .kills, .partitions])
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
-        #expect(outcome.injector.contains { $0.name == "upgrades" } && outcome.produced > 0)
+        #expect(outcome.faultCounts.contains { $0.name == "upgrades" } && outcome.produced > 0)
     }
 }

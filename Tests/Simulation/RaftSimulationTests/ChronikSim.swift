@@ -10,15 +10,15 @@ enum ChronikSim {
         by arguments: [String],
         hashesAlike: Bool = false
     ) async throws -> [Substring] {
-        let (text, isWell) = try await run(arguments, hashesAlike: hashesAlike)
-        #expect(isWell, "\(text)")
+        let (text, succeeded) = try await run(arguments, hashesAlike: hashesAlike)
+        #expect(succeeded, "\(text)")
         return text.split(separator: "\n")
     }
 
     private static func run(
         _ arguments: [String],
         hashesAlike: Bool
-    ) async throws -> (text: String, isWell: Bool) {
+    ) async throws -> (text: String, succeeded: Bool) {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("chronik-sim-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)

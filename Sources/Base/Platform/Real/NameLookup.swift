@@ -37,14 +37,14 @@ final class NameLookup: Sendable {
         }
         guard isFirst else { return }
         worker.execute { [self] in
-            let response = LookupResult { () throws(NetworkError) in
+            let result = LookupResult { () throws(NetworkError) in
                 try SocketNames.resolve(address)
             }
             let all = waiting.withLock { waiting in
                 defer { waiting = [] }
                 return waiting
             }
-            for asking in all { asking.resume(returning: response) }
+            for asking in all { asking.resume(returning: result) }
         }
     }
 }

@@ -17,7 +17,7 @@ package enum ConsumerProtocol {
     /// The assignment in the version of the member's `subscription`, without deleted topics.
     static func assignment(
         of partitions: some Sequence<PartitionID>,
-        responder subscription: ByteSlice,
+        matching subscription: ByteSlice,
         in image: MetadataImage
     ) -> ByteSlice {
         var assignment = ConsumerProtocolAssignment()

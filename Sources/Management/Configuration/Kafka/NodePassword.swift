@@ -114,12 +114,12 @@ struct NodePassword {
             )
         }
         let clients = configuration.listeners.compactMap(\.sasl.plainUsers)
-        let strangers = login.otherUsers.filter { name in
+        let unmatchedUsers = login.otherUsers.filter { name in
             !clients.contains { $0.passwords[Array(name.utf8)] != nil }
         }
-        if !strangers.isEmpty {
+        if !unmatchedUsers.isEmpty {
             found.append(
-                "on listener \(login.listener), \(strangers.joined(separator: ", ")) have other "
+                "on listener \(login.listener), \(unmatchedUsers.joined(separator: ", ")) have other "
                     + "passwords than this node, so nodes that log in as them are not admitted; give "
                     + "all nodes one password, or set raft.secret.file"
             )

@@ -177,7 +177,7 @@ package enum RestorePreparation {
     /// Refuses a directory that holds any node data; one that is only prepared may be prepared
     /// again.
     package static func checkEmpty(_ path: String, _ files: FileSystem) throws {
-        try DataDirectory.expectNoneOfKafkas(path, files)
+        try DataDirectory.refuseKafkaDirectory(path, files)
         let isUsed =
             try files.exists(path + "/" + DirectoryLayout.propertiesName)
             || ["wal", "topics"].contains {

@@ -39,9 +39,9 @@ package struct ClusterFormation: Sendable {
         var unreachable = initialVoters
         // Only a configured node can confirm that the cluster is new, and only to another
         // configured node.
-        var mayFound: Bool {
+        var mayFormCluster: Bool {
             settings.seeds.isEmpty && (missing <= 0 || unreachable.isEmpty)
-                && network.peers.table.mayFound(
+                && network.peers.table.mayFormCluster(
                     agreeing: initialVoters.filter { !unreachable.contains($0) }
                 )
         }
@@ -51,7 +51,7 @@ package struct ClusterFormation: Sendable {
             // In a known cluster, a node that reported itself as new may have joined since.
             let excluded = network.peers.table.list.version > 0 ? unreachable : initialVoters
             let others = network.nodeIDs.filter { $0 != nodeID && !excluded.contains($0) }
-            for id in unreachable + others.filter(network.hears) {
+            for id in unreachable + others.filter(network.isLive) {
                 guard let known = await introduction(by: id) else { continue }
                 if let end = known.end {
                     // If the cluster knows this very directory, the process ended right after it
@@ -71,9 +71,9 @@ package struct ClusterFormation: Sendable {
             }
             // A node that has not responded may belong to a cluster that no longer knows this
             // node's id.
-            if mayFound, rounds >= nextExchange {
+            if mayFormCluster, rounds >= nextExchange {
                 let isRefused = await isRefused(byAnyOf: unreachable)
-                if !isRefused, mayFound { return (initialVoter, votedUpTo) }
+                if !isRefused, mayFormCluster { return (initialVoter, votedUpTo) }
                 nextExchange = rounds + 10
             }
             rounds += 1

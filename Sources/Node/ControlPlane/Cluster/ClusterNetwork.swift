@@ -136,7 +136,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     /// Only voters count, since other nodes may be configured but not yet started.
     package var isCutOff: Bool {
         let voters = voters.withLock { $0 }
-        return voters.count { $0 == nodeID || hears($0) } <= voters.count / 2
+        return voters.count { $0 == nodeID || isLive($0) } <= voters.count / 2
     }
 
     package var metadataVoters: [Int32] { voters.withLock { $0 } }
@@ -144,7 +144,9 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     package func votersChanged(to voters: [Int32]) { self.voters.withLock { $0 = voters } }
 
     /// The other nodes whose heartbeats do not arrive.
-    package var unreachableNodes: [Int32] { nodeIDs.filter { $0 != nodeID && !hears($0) }.sorted() }
+    package var unreachableNodes: [Int32] {
+        nodeIDs.filter { $0 != nodeID && !isLive($0) }.sorted()
+    }
 
     /// Whether heartbeats of more than one process have come from a node.
     func hasRestarted(_ node: Int32) -> Bool {
@@ -152,15 +154,15 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     }
 
     /// Whether another node's heartbeats arrive.
-    package func hears(_ node: Int32) -> Bool {
-        dispatcher.withLock { $0 }?.hears(ReplicaID(node: node)) ?? false
+    package func isLive(_ node: Int32) -> Bool {
+        dispatcher.withLock { $0 }?.isLive(ReplicaID(node: node)) ?? false
     }
 
     /// Whether the registered process has sent a heartbeat within that time and is still connected.
     package func hasHeartbeat(_ broker: MetadataImage.Broker, within nanoseconds: Int64) -> Bool {
-        let livePeers = dispatcher.withLock { $0 }?
+        let incarnation = dispatcher.withLock { $0 }?
             .incarnation(of: ReplicaID(node: broker.id), contactWithin: nanoseconds)
-        return livePeers.map { NodeIncarnation.id(of: $0) } == broker.registration.incarnation
+        return incarnation.map { NodeIncarnation.id(of: $0) } == broker.registration.incarnation
     }
 
     package func call(

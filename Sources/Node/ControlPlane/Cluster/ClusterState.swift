@@ -48,11 +48,11 @@ package struct ClusterState: Sendable {
     }
 
     /// Whether the node's heartbeats arrive here.
-    package func hears(_ node: Int32) -> Bool { node == nodeID || network?.hears(node) == true }
+    package func isLive(_ node: Int32) -> Bool { node == nodeID || network?.isLive(node) == true }
 
     /// The metadata's leader, if it can be reached.
     package func metadataLeader() async -> Int32? {
-        guard let leader = await metadata.leader, hears(leader) else { return nil }
+        guard let leader = await metadata.leader, isLive(leader) else { return nil }
         return leader
     }
 
@@ -62,7 +62,7 @@ package struct ClusterState: Sendable {
         return ClusterView(
             nodeID: nodeID,
             image: image,
-            up: Set(nodeIDs.filter { hears($0) && image.broker($0)?.isFenced != true }),
+            up: Set(nodeIDs.filter { isLive($0) && image.broker($0)?.isFenced != true }),
             metadataLeader: leader,
             configured: network?.nodeIDs
         )
@@ -92,7 +92,7 @@ package struct ClusterState: Sendable {
     package func statusOfOthers(_ request: ByteSlice = ByteSlice()) async -> [Int32: NodeStatus] {
         guard let network else { return [:] }
         return await withTaskGroup(of: (Int32, NodeStatus?).self) { group in
-            for id in nodeIDs where id != nodeID && hears(id) {
+            for id in nodeIDs where id != nodeID && isLive(id) {
                 group.addTask {
                     let status = try? await network.send(
                         NodeStatus.call,

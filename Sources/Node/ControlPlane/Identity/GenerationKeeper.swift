@@ -152,7 +152,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
     private func announce() {
         guard stored.epoch > 0, stage != .stopped, let network else { return }
         for (node, stamp) in parts.admission.current.admitted.sorted(by: { $0.key < $1.key })
-        where stamp.witness?.position != stored.lineage.current && network.hears(node) {
+        where stamp.witness?.position != stored.lineage.current && network.isLive(node) {
             guard asking.insert(node).inserted else { continue }
             Task.immediate(executorPreference: loop) { await self.exchange(with: node, network) }
         }

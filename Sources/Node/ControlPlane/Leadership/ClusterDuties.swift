@@ -13,7 +13,7 @@ package final class ClusterDuties: Sendable {
     private static let timeout = Int64.seconds(4)
     private static let metadataTimeout = Int64.seconds(1)
     /// How long clients are redirected to the new leaders before connections are closed.
-    private static let farewell = Int64.milliseconds(200)
+    private static let redirectPeriod = Int64.milliseconds(200)
 
     private let nodeID: Int32
     private let loop: EventLoop
@@ -121,7 +121,7 @@ package final class ClusterDuties: Sendable {
         } else {
             log.info("leaderships are handed over", ["milliseconds": "\(took)"])
         }
-        await loop.sleep(nanoseconds: Self.farewell)
+        await loop.sleep(nanoseconds: Self.redirectPeriod)
     }
 
     private func handOver(metadata: Bool, until deadline: Int64) async -> Int {

@@ -23,7 +23,7 @@ actor LeaderDuties: LoopActor {
         let since: Int64
         var watch: InSyncWatch
         /// Whether the in-sync replicas in the table were reported to the metadata.
-        var isVerbose = false
+        var isReported = false
     }
 
     private static let interval = Int64.milliseconds(500)
@@ -122,7 +122,7 @@ actor LeaderDuties: LoopActor {
     /// The metadata assigns other members to a group, or has recorded the current ones.
     func assignmentChanged(_ groupID: UInt64) {
         guard led[groupID] != nil else { return }
-        led[groupID]?.isVerbose = false
+        led[groupID]?.isReported = false
         moving.insert(groupID)
         // One check covers all simultaneous changes.
         schedule(after: 0)
@@ -162,7 +162,7 @@ actor LeaderDuties: LoopActor {
             }
             let isMoving = moving.contains(groupID)
             // A newly led group may have been checked while other nodes were linked.
-            if !isMoving && !peersChanged && !begun.contains(groupID) && known.isVerbose
+            if !isMoving && !peersChanged && !begun.contains(groupID) && known.isReported
                 && known.watch.hasSeenAll(through: replica.lastIndex)
             {
                 // A group that is still ticked could resume work without a notification.
@@ -195,10 +195,10 @@ actor LeaderDuties: LoopActor {
             cameBack: manager.cameBack,
             at: loop.clock.monotonicNanoseconds
         )
-        let reported = known.isVerbose ? inSync.voters(of: groupID, in: status.term) : nil
+        let reported = known.isReported ? inSync.voters(of: groupID, in: status.term) : nil
         inSync.set(groupID, voters, in: status.term)
         if voters != reported ?? [] {
-            known.isVerbose = true
+            known.isReported = true
             findings.leaderships.append(
                 GroupLeadership(
                     groupID: groupID,
@@ -309,7 +309,7 @@ actor LeaderDuties: LoopActor {
         isLeaving = true
         var counts = counts
         var left = 0
-        var underWay = 0
+        var inFlight = 0
         for replica in manager.all
         where (replica.group == MetadataPartition.groupID) == metadata && !replica.isAlone {
             let status = replica.status
@@ -323,14 +323,14 @@ actor LeaderDuties: LoopActor {
             }
             guard !candidates.isEmpty else { continue }
             left += 1
-            if status.transferee != nil { underWay += 1 }
-            guard status.transferee == nil, underWay < Self.concurrentHandovers else { continue }
+            if status.transferee != nil { inFlight += 1 }
+            guard status.transferee == nil, inFlight < Self.concurrentHandovers else { continue }
             let best = candidates.map(\.match).max() ?? .zero
             let target = candidates.filter { $0.match == best }
                 .map { Int32(truncatingIfNeeded: $0.id.rawValue) }
                 .min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
             guard let target else { continue }
-            underWay += 1
+            inFlight += 1
             counts[target, default: 0] += 1
             try? replica.transferLeadership(to: ReplicaID(node: target))
         }

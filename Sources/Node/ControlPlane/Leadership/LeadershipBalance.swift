@@ -9,19 +9,19 @@ import Platform
 /// after a broker came or went, moves a few at a time, and backs off from a group after an attempt.
 /// It runs no checks while nothing has changed and every disk has free space.
 actor LeadershipBalance: LoopActor {
-    private static let calm = Int64.seconds(3)
+    private static let settleDelay = Int64.seconds(3)
     private static let pause = Int64.milliseconds(500)
     /// The pause while only waiting for free space on a disk.
     private static let longPause = Int64.seconds(2)
     private static let transfersPerRound = 8
     /// The backoff after a transfer, doubled each time the group's leadership returns, for example
     /// from a node that cannot read the whole log.
-    private static let rest = Int64.seconds(10)
-    private static let longestRest = Int64.seconds(3_600)
+    private static let backoff = Int64.seconds(10)
+    private static let longestBackoff = Int64.seconds(3_600)
     /// The backoff for a group that could not be transferred.
-    private static let shortRest = Int64.seconds(1)
+    private static let shortBackoff = Int64.seconds(1)
     /// The backoff for a group whose preferred leader has trimmed its replica.
-    private static let trimmedRest = Int64.seconds(60)
+    private static let trimmedBackoff = Int64.seconds(60)
 
     nonisolated let loop: EventLoop
 
@@ -42,16 +42,16 @@ actor LeadershipBalance: LoopActor {
     /// One per loop.
     private let duties: [LeaderDuties]
     private let worker: Worker
-    private var calmFrom: Int64 = 0
-    private var hasNews = true
+    private var settlesAt: Int64 = 0
+    private var needsCheck = true
     /// Whether the last check found every partition with its preferred leader.
     private var isSettled = false
     private var isRunning = false
     private var isEnabled = false
     /// When groups that were tried may be tried again.
-    private var resting: [UInt64: Int64] = [:]
+    private var retryTimes: [UInt64: Int64] = [:]
     /// The next backoff for each group that was transferred.
-    private var rests: [UInt64: Int64] = [:]
+    private var backoffs: [UInt64: Int64] = [:]
 
     init(_ moves: LeadershipMoves, duties: [LeaderDuties], worker: Worker) {
         loop = moves.cluster.metadata.loop
@@ -63,19 +63,19 @@ actor LeadershipBalance: LoopActor {
 
     func start() {
         isEnabled = true
-        calmFrom = loop.clock.monotonicNanoseconds + Self.calm
+        settlesAt = loop.clock.monotonicNanoseconds + Self.settleDelay
         begin()
     }
 
     /// Notes a change that may have unbalanced leadership or made a replica able to lead.
     func changed(_ delta: MetadataDelta) {
         if !delta.brokers.isEmpty || !delta.removedBrokers.isEmpty {
-            calmFrom = loop.clock.monotonicNanoseconds + Self.calm
-            hasNews = true
-            rests = [:]
+            settlesAt = loop.clock.monotonicNanoseconds + Self.settleDelay
+            needsCheck = true
+            backoffs = [:]
         }
-        if !hasNews {
-            hasNews = delta.partitions.contains {
+        if !needsCheck {
+            needsCheck = delta.partitions.contains {
                 !isSettled || !($0.new.map(LeaderBalance.isSettled) ?? true)
             }
         }
@@ -83,7 +83,7 @@ actor LeadershipBalance: LoopActor {
     }
 
     private func begin() {
-        guard !isRunning, isEnabled, hasNews else { return }
+        guard !isRunning, isEnabled, needsCheck else { return }
         isRunning = true
         Task.immediate(executorPreference: loop) { await self.run() }
     }
@@ -92,35 +92,36 @@ actor LeadershipBalance: LoopActor {
     func stop() { isEnabled = false }
 
     private func run() async {
-        while hasNews && isEnabled {
+        while needsCheck && isEnabled {
             let now = loop.clock.monotonicNanoseconds
-            guard now >= calmFrom else {
-                await loop.sleep(nanoseconds: calmFrom - now)
+            guard now >= settlesAt else {
+                await loop.sleep(nanoseconds: settlesAt - now)
                 continue
             }
             // Changes that arrive meanwhile are handled in the next round.
-            hasNews = false
+            needsCheck = false
             let found = await plan()
             isSettled = found.isSettled
             let own = found.transfers.filter { $0.from == nodeID } + found.claims
-            resting = resting.filter { $0.value > now }
+            retryTimes = retryTimes.filter { $0.value > now }
             var begun = 0
-            for wanted in own where resting[wanted.groupID] == nil {
+            for wanted in own where retryTimes[wanted.groupID] == nil {
                 guard begun < Self.transfersPerRound, isEnabled else { break }
                 if await isTrimmed(wanted) {
-                    resting[wanted.groupID] = now + Self.trimmedRest
+                    retryTimes[wanted.groupID] = now + Self.trimmedBackoff
                     continue
                 }
                 let isUnderWay = await transfer(wanted)
-                let rest = isUnderWay ? rests[wanted.groupID] ?? Self.rest : Self.shortRest
+                let backoff =
+                    isUnderWay ? backoffs[wanted.groupID] ?? Self.backoff : Self.shortBackoff
                 if isUnderWay {
                     begun += 1
-                    rests[wanted.groupID] = min(2 * rest, Self.longestRest)
+                    backoffs[wanted.groupID] = min(2 * backoff, Self.longestBackoff)
                 }
-                resting[wanted.groupID] = now + rest
+                retryTimes[wanted.groupID] = now + backoff
             }
             // Check again for groups in backoff or over the round's limit, and for free space.
-            if !own.isEmpty || found.hasFullDisk { hasNews = true }
+            if !own.isEmpty || found.hasFullDisk { needsCheck = true }
             await loop.sleep(
                 nanoseconds: own.isEmpty && found.hasFullDisk ? Self.longPause : Self.pause
             )
@@ -136,7 +137,7 @@ actor LeadershipBalance: LoopActor {
         let full = Set(all.filter(\.value.isFull).keys)
         let image = cluster.image
         let fenced = cluster.nodeIDs.filter {
-            $0 != nodeID && cluster.hears($0) && image.broker($0)?.isFenced == true
+            $0 != nodeID && cluster.isLive($0) && image.broker($0)?.isFenced == true
         }
         let own = image.broker(nodeID)?.isFenced == false ? nodeID : -1
         return await worker.run {

@@ -99,7 +99,7 @@ package struct LeadershipMoves: NodeCallHandler {
     /// Hands a leadership of this node over.
     private func transferHere(_ id: TopicPartition, to node: Int32) async -> LeadershipTransfer {
         guard let shard = shard(of: id) else { return .unknownPartition }
-        guard cluster.hears(node) else {
+        guard cluster.isLive(node) else {
             return .targetUnavailable(reason: "node \(node) is down")
         }
         if await shard.isMoreDamaged(node, of: id) {

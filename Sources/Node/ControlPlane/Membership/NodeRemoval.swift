@@ -21,7 +21,7 @@ package struct NodeRemoval: Sendable {
 
     private var image: MetadataImage { cluster.image }
 
-    package func replaceNode(_ id: Int32) async -> NodeFarewell {
+    package func replaceNode(_ id: Int32) async -> NodeChangeResult {
         guard let known = image.broker(id) else { return .unknownNode }
         let directoryID = known.registration.directoryID
         return await write(.replaceBroker(id: id, directoryID: directoryID))
@@ -29,7 +29,7 @@ package struct NodeRemoval: Sendable {
 
     /// Removes the node as a metadata voter first, since an absent voter counts towards the quorum
     /// size.
-    package func removeNode(_ id: Int32) async -> NodeFarewell {
+    package func removeNode(_ id: Int32) async -> NodeChangeResult {
         guard image.broker(id) != nil else { return .unknownNode }
         let isMovingKept = await drainKeptReplicas(of: id)
         let image = image
@@ -71,7 +71,7 @@ package struct NodeRemoval: Sendable {
         return true
     }
 
-    package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell {
+    package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeChangeResult {
         guard image.broker(id) != nil else { return .unknownNode }
         do {
             // A leader of an earlier release could not read the command.
@@ -83,7 +83,7 @@ package struct NodeRemoval: Sendable {
     }
 
     /// The metadata leader completes the removal, whether or not anybody waits for it.
-    private func removeDrained(_ id: Int32) async -> NodeFarewell {
+    private func removeDrained(_ id: Int32) async -> NodeChangeResult {
         guard id != cluster.nodeID else {
             return .refused(reason: "node \(id) cannot remove itself; ask another node")
         }
@@ -110,7 +110,7 @@ package struct NodeRemoval: Sendable {
         return GroupMembers(group.membership).contains(id)
     }
 
-    private func write(_ change: MetadataCommand.Request) async -> NodeFarewell {
+    private func write(_ change: MetadataCommand.Request) async -> NodeChangeResult {
         do {
             try await cluster.metadata.write(MetadataCommand(change), for: client).requireDone()
             return .done

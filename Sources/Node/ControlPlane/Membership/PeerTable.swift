@@ -92,7 +92,7 @@ struct PeerTable: Sendable {
     ///
     /// Other empty nodes agree too. So once a cluster is known, only a late initial voter
     /// qualifies: its id was never registered, and a member agrees.
-    func mayFound(agreeing: [Int32]) -> Bool {
+    func mayFormCluster(agreeing: [Int32]) -> Bool {
         guard list.version > 0 else { return true }
         return list.member(own.id) == nil && !list.removed.contains { $0.id == own.id }
             && agreeing.contains { list.member($0) != nil }
@@ -213,8 +213,8 @@ struct PeerTable: Sendable {
             }
             if linked.contains(caller.id), addresses[caller.id] == member.raft { return false }
         }
-        if let rival = candidates[caller.id]?.node {
-            guard rival.directoryID == caller.directoryID || rival.raft == caller.raft else {
+        if let existing = candidates[caller.id]?.node {
+            guard existing.directoryID == caller.directoryID || existing.raft == caller.raft else {
                 return false
             }
         } else if candidates.count >= Self.maxCandidates {

@@ -35,7 +35,7 @@ package struct BrokerLifecycle: MetadataObserver {
                 guard !metadata.hasFailed else {
                     throw MetadataError(.kafkaStorageError, "its metadata replica is offline")
                 }
-                guard !isOutrun(in: metadata.pipeline.committed.brokers) else { continue }
+                guard !isSuperseded(in: metadata.pipeline.committed.brokers) else { continue }
                 return waiting.ended { Self.log.info("the node is registered", ["seconds": $0]) }
             } catch {
                 if error.rejectsRegistration || metadata.hasFailed { throw error }
@@ -50,7 +50,7 @@ package struct BrokerLifecycle: MetadataObserver {
     /// Whether an earlier incarnation of this node is registered, because its request was delayed.
     ///
     /// That incarnation sends no more heartbeats, so the node would stay fenced.
-    private func isOutrun(in brokers: [MetadataImage.Broker]) -> Bool {
+    private func isSuperseded(in brokers: [MetadataImage.Broker]) -> Bool {
         guard let known = brokers.first(where: { $0.id == registration.id })
         else { return false }
         return known.registration.directoryID == registration.directoryID
@@ -58,7 +58,7 @@ package struct BrokerLifecycle: MetadataObserver {
     }
 
     package func imageChanged(_ delta: MetadataDelta, in metadata: MetadataService) {
-        guard isOutrun(in: delta.brokers) else { return }
+        guard isSuperseded(in: delta.brokers) else { return }
         Self.log.warning(
             "an earlier incarnation of this node was registered late; registering again"
         )

@@ -29,7 +29,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     private var looks = 0
     private var isWatching = false
     /// Counts this node's leadership changes, to invalidate checks that were scheduled earlier.
-    private var reign = 0
+    private var generation = 0
     private static let graceChecks = 20
 
     /// Checks once per heartbeat interval, since liveness does not change more often.
@@ -51,32 +51,32 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
         looks = 0
         guard leads != isWatching else { return }
         isWatching = leads
-        reign += 1
+        generation += 1
         if leads { schedule() }
     }
 
     private func schedule() {
-        let reign = reign
+        let generation = generation
         _ = loop.schedule(after: interval) { [weak self] in
             guard let self else { return }
-            Task.immediate(executorPreference: self.loop) { await self.look(in: reign) }
+            Task.immediate(executorPreference: self.loop) { await self.look(in: generation) }
         }
     }
 
     private func look(in planned: Int) async {
-        guard planned == reign, let metadata else { return }
+        guard planned == generation, let metadata else { return }
         looks += 1
-        let (livePeers, isBackingOff) = (network.livePeers, looks < Self.graceChecks)
-        let hasNews: @Sendable (MetadataImage.Broker) -> Bool = { [self] broker in
+        let (livePeers, isInGracePeriod) = (network.livePeers, looks < Self.graceChecks)
+        let needsChange: @Sendable (MetadataImage.Broker) -> Bool = { [self] broker in
             if broker.id == nodeID { return broker.isFenced }
             guard Self.isResponsive(broker, livePeers) else {
-                return !broker.isFenced && !isBackingOff
+                return !broker.isFenced && !isInGracePeriod
             }
             return broker.isFenced && manager.peers.isLinked(ReplicaID(node: broker.id))
         }
-        if metadata.image.brokers.contains(where: hasNews) {
+        if metadata.image.brokers.contains(where: needsChange) {
             await metadata.commitIfLeading { [self] draft in
-                for broker in draft.image.brokers.filter(hasNews) {
+                for broker in draft.image.brokers.filter(needsChange) {
                     if broker.isFenced {
                         let running =
                             broker.id == nodeID ? incarnation : broker.registration.incarnation
@@ -96,7 +96,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
             _ = await metadata.decide { $0.maintain(ReplicaMover.moveKeptReplicas) }
         }
         await FeatureFinalization.finalizeIfDue(in: metadata)
-        if planned == reign { schedule() }
+        if planned == generation { schedule() }
     }
 
     /// Whether heartbeats arrive from the registered process, rather than another with its node id.

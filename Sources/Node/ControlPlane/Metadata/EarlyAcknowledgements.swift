@@ -22,11 +22,11 @@ struct EarlyAcknowledgements {
     }
 
     private var open: [Batch] = []
-    private let underWay: Gauge
+    private let inFlight: Gauge
     private let lost: Counter
 
     init(in registry: MetricsRegistry) {
-        underWay = registry.gauge(
+        inFlight = registry.gauge(
             "chronik_metadata_early_acknowledgements",
             "Changes of the metadata acknowledged here and not known to be committed."
         )
@@ -40,7 +40,7 @@ struct EarlyAcknowledgements {
     mutating func add(offset: Int64, epoch: Int32) {
         let place = open.lastIndex { $0.offset < offset }.map { $0 + 1 } ?? 0
         open.insert(Batch(offset: offset, epoch: epoch), at: place)
-        underWay.set(open.count)
+        inFlight.set(open.count)
     }
 
     /// Notes a committed batch; returns how many acknowledged changes it shows to be lost.
@@ -60,7 +60,7 @@ struct EarlyAcknowledgements {
         let count = open.firstIndex { $0.offset >= end } ?? open.count
         let gone = open[..<count].count { !isKept($0) }
         open.removeFirst(count)
-        underWay.set(open.count)
+        inFlight.set(open.count)
         lost.increment(by: gone)
         return gone
     }

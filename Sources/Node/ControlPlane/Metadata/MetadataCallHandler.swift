@@ -114,7 +114,7 @@ package final class MetadataCallHandler: NodeCallHandler {
         // A replica that was created in this incarnation, or has acknowledged nothing yet, knows of
         // no earlier vote or acknowledgement if it has seen the caller only with this directory. An
         // election may need the caller's vote, so it must respond without waiting for a leader.
-        let isEmpty = isNew || partition.replica.walStorage?.isAsFounded == true
+        let isEmpty = isNew || partition.replica.walStorage?.isAsBootstrapped == true
         if isEmpty, newDirectories.withLock({ $0[node] }) == directoryID, metadata.leader == nil,
             metadata.pipeline.committed.brokers.isEmpty
         {

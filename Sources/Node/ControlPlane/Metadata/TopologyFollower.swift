@@ -419,7 +419,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             return await shard(of: groupID)
                 .update(groupID, to: id, epochFloor: topic.epochFloor, configuration)
         }
-        if mayBeOld, await shard(of: groupID).directories.isAnothers(directory, than: topic.id) {
+        if mayBeOld,
+            await shard(of: groupID).directories.belongsToOtherTopic(directory, than: topic.id)
+        {
             postponed.append(.start(groupID: groupID))
             return
         }

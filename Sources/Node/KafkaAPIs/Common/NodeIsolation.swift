@@ -66,7 +66,7 @@ final class NodeIsolation: Sendable {
         guard let since else { return }
         let (voters, refusals) = (network.metadataVoters, probes.withLock { $0.refusals })
         let others = voters.filter { $0 != nodeID }
-        for node in others where !network.hears(node) { probe(node, on: client.loop) }
+        for node in others where !network.isLive(node) { probe(node, on: client.loop) }
         let mayRun = others.count { (refusals[$0] ?? .min) < since - Self.timeout }
         let timeout = mayRun > voters.count / 2 ? Self.timeout : Self.timeoutWithoutMajority
         guard now - since >= timeout else { return }

@@ -192,7 +192,7 @@ final class LoginChannel {
 
     func write(_ outcome: RequestOutcome) async throws(LoginError) {
         switch outcome {
-        case .silence: return
+        case .noResponse: return
         case .close(let reason): throw .refused(reason)
         case .response(let rope):
             guard (try? await socket.write(rope)) != nil else { throw .closed }

@@ -81,12 +81,14 @@ struct SaslLogin {
     // MARK: Before the handshake
 
     private func readUpToHandshake() async throws(LoginError) -> ByteSlice {
-        for responded in 0...Self.maxApiVersionsRequests {
+        for responseCount in 0...Self.maxApiVersionsRequests {
             let frame = try await channel.readRequest(limit: smallFrameLimit)
             switch APIKey(rawValue: frame.loadBigEndian(at: 0)) {
             case .saslHandshake: return frame
             case .apiVersions:
-                if responded < Self.maxApiVersionsRequests { try await respondToApiVersions(frame) }
+                if responseCount < Self.maxApiVersionsRequests {
+                    try await respondToApiVersions(frame)
+                }
             default:
                 let listener = client.listener
                 throw .refused(
@@ -120,7 +122,7 @@ struct SaslLogin {
             throw .refused("\(error)", pending.origin)
         }
         await owner.signal.wait()
-        try await channel.write(pending.outcome ?? .silence)
+        try await channel.write(pending.outcome ?? .noResponse)
     }
 
     // MARK: The mechanism's messages

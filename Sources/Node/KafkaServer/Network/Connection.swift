@@ -242,7 +242,7 @@ actor Connection: LoopActor, ResponseOwner {
             firstSlot += 1
             switch done {
             case .response(let rope): output.append(rope)
-            case .silence: break
+            case .noResponse: break
             case .close(let reason):
                 client.reportBadInput(reason, in: slots[firstSlot - 1].origin)
                 isEnding = true

@@ -65,9 +65,9 @@ final class FrameReader {
         guard let buffer else { preconditionFailure("bytes without a buffer") }
         let arrival = ArrivalPool.Arrival(length: length)
         let pool = accounting?.budget.pool(for: length)
-        let hurry = accounting.map { Hurry(arrival, socket, $0) }
+        let slowRequestTimer = accounting.map { SlowRequestTimer(arrival, socket, $0) }
         defer {
-            hurry?.end()
+            slowRequestTimer?.end()
             pool?.end(arrival)
         }
         var frame = ByteStorage(capacity: pool?.firstCapacity(for: arrival) ?? length)
@@ -76,12 +76,12 @@ final class FrameReader {
         consume(filled)
         var arrived = filled
         while filled < length {
-            hurry?.isHeldBack = true
+            slowRequestTimer?.isHeldBack = true
             if let budget = accounting?.budget, budget.isExhausted {
                 await budget.waitForCapacity()
             }
             let share = await pool?.received(arrived, of: arrival) ?? length
-            hurry?.isHeldBack = false
+            slowRequestTimer?.isHeldBack = false
             if filled == frame.capacity {
                 let larger = ByteStorage(capacity: min(length, 2 * filled))
                 larger.start.copyMemory(from: frame.start, byteCount: filled)
@@ -94,7 +94,7 @@ final class FrameReader {
             do {
                 arrived = try await socket.read(into: freeSpace)
             } catch {
-                if hurry?.isOver == true { throw SlowRequest() }
+                if slowRequestTimer?.isOver == true { throw SlowRequest() }
                 throw error
             }
             guard arrived > 0 else { throw FrameLengthError.cutShort }
@@ -131,7 +131,7 @@ final class FrameReader {
 }
 
 /// Closes the connection of a request that arrives too slowly while others wait for memory.
-private final class Hurry {
+private final class SlowRequestTimer {
     private static let nanoseconds = Int64.seconds(2)
 
     private let arrival: ArrivalPool.Arrival

@@ -76,7 +76,7 @@ package final class RequestUsage {
         chargeTime()
         chargeFetched(recordBytes)
         let throttleTime = throttle.reportThrottleTime()
-        guard var response else { return .silence }
+        guard var response else { return .noResponse }
         if throttleTime > 0, var throttled = response as? any ThrottledResponse {
             throttled.throttleTimeMs = max(throttled.throttleTimeMs, throttleTime)
             response = throttled as? Response ?? response

@@ -74,7 +74,7 @@ package final class PendingResponse: @unchecked Sendable {
     }
 
     /// Releases the response's bytes, which the connection has queued.
-    func releaseBytes() { outcome = .silence }
+    func releaseBytes() { outcome = .noResponse }
 
     /// Called when all earlier requests of the connection have ended.
     func becomeFirst() {
@@ -122,7 +122,7 @@ package protocol ResponseOwner: AnyObject, Sendable {
 package enum RequestOutcome: Sendable {
     case response(ByteRope)
     /// No response is sent: a produce with acks=0 succeeded.
-    case silence
+    case noResponse
     /// The connection must be closed, for example after a failed produce with acks=0, as in Kafka.
     case close(String)
 }

@@ -32,7 +32,7 @@ struct FindingsCall: NodeCallHandler {
     func differences(of link: ClusterLink) async -> [Difference]? {
         guard let leader = await cluster.metadata.leader else { return nil }
         guard leader != cluster.nodeID else { return board[link.id].differences }
-        guard cluster.image.featureLevel >= .level4, cluster.hears(leader) else { return nil }
+        guard cluster.image.featureLevel >= .level4, cluster.isLive(leader) else { return nil }
         let text = try? await cluster.network?.send(
             Self.call,
             link.id,

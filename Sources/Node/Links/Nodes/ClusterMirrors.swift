@@ -48,7 +48,7 @@ struct ClusterMirrors: Sendable {
             starts: starts
         )
         let timeout: Int64 = [.status, .moveStarts].contains(step) ? .seconds(2) : .seconds(60)
-        let nodes = cluster.nodeIDs.filter(cluster.hears)
+        let nodes = cluster.nodeIDs.filter(cluster.isLive)
         let responses = await cluster.loop.concurrently(nodes) { node -> NodeMirrorReport? in
             guard node != cluster.nodeID else { return await local.perform(call) }
             return try? await cluster.network?.send(

@@ -82,7 +82,7 @@ package struct BucketMonitor: Sendable {
         let written = image.bucketGenerations.written
         if written != lastRaise.generation { lastRaise = (written, now) }
         guard bucket.ownership.hasRaised else { return true }
-        let heartbeat = min(Self.longestHeartbeat, bucket.ownership.silence / 4)
+        let heartbeat = min(Self.longestHeartbeat, bucket.ownership.inactivityTimeout / 4)
         return image.featureLevel >= .level3
             && (written == nil || now - lastRaise.seen >= heartbeat)
     }

@@ -34,7 +34,7 @@ package struct DataDirectory {
         newID: () -> KafkaUUID
     ) throws -> DataDirectory {
         let lock = try lock(path, files)
-        try expectNoneOfKafkas(path, files)
+        try refuseKafkaDirectory(path, files)
         guard !files.exists(path + "/" + DirectoryLayout.repairJournalName) else {
             throw DataDirectoryError(
                 "a repair of \(path) was interrupted; finish it with `chronik-server repair --apply`"
@@ -116,7 +116,7 @@ package struct DataDirectory {
 
     /// Refuses a data directory of Apache Kafka, whose `meta.properties` has the same name and
     /// keys.
-    package static func expectNoneOfKafkas(_ path: String, _ files: FileSystem) throws {
+    package static func refuseKafkaDirectory(_ path: String, _ files: FileSystem) throws {
         let names = [
             "__cluster_metadata-0", "bootstrap.checkpoint", "recovery-point-offset-checkpoint",
         ]

@@ -28,7 +28,7 @@ package enum DirectoryLayout {
     }
 
     package static func isOfKafka(_ path: String, _ files: FileSystem) -> Bool {
-        (try? DataDirectory.expectNoneOfKafkas(path, files)) == nil
+        (try? DataDirectory.refuseKafkaDirectory(path, files)) == nil
     }
 
 }

@@ -61,13 +61,13 @@ package final class ArrivalPool: Sendable {
     /// Counts received bytes of a request, waits until more may be read, and returns how many.
     package func received(_ bytes: Int, of arrival: Arrival) async -> Int {
         arrival.bytes += bytes
-        let (freeSpace, signal): (Int, Signal?) = arrivals.withLock { arrivals in
+        let (remainingBytes, signal): (Int, Signal?) = arrivals.withLock { arrivals in
             arrivals.bytes += bytes
-            let freeSpace = limit - arrivals.bytes
-            guard freeSpace <= 0 else { return (freeSpace, nil) }
+            let remainingBytes = limit - arrivals.bytes
+            guard remainingBytes <= 0 else { return (remainingBytes, nil) }
             let identity = ObjectIdentifier(arrival)
             if arrivals.privileged == nil { arrivals.privileged = identity }
-            if arrivals.privileged == identity { return (freeSpace, nil) }
+            if arrivals.privileged == identity { return (remainingBytes, nil) }
             let signal = Signal()
             arrivals.waiting.append(
                 Waiting(
@@ -76,12 +76,12 @@ package final class ArrivalPool: Sendable {
                     signal: signal
                 )
             )
-            return (freeSpace, signal)
+            return (remainingBytes, signal)
         }
         await signal?.wait()
-        arrival.isPrivileged = freeSpace <= 0
+        arrival.isPrivileged = remainingBytes <= 0
         // Allow only a share of the free space, because other connections may be reading too.
-        return max(Self.leastRead, freeSpace / 8)
+        return max(Self.leastRead, remainingBytes / 8)
     }
 
     /// Whether a request is waiting for others to complete.

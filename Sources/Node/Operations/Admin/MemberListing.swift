@@ -54,7 +54,7 @@ struct MemberListing: NodeCallHandler {
                     isFenced: broker?.isFenced ?? false,
                     isStopping: broker?.isStopping ?? false,
                     isVoter: voters.contains(id),
-                    isAlive: cluster.network == nil ? isReady : cluster.hears(id),
+                    isAlive: cluster.network == nil ? isReady : cluster.isLive(id),
                     isDraining: broker?.isDraining ?? false,
                     version: id == cluster.nodeID ? version : releases[id],
                     maxFeatureLevel: broker?.registration.supportedLevel.rawValue

@@ -87,10 +87,12 @@ package final class NodeAdmin: AdminView {
     package func health() async -> ClusterHealth { await healthCheck.health() }
     package func members() async -> ClusterMembers { await listing.members() }
     package func survivorPlans() async -> [SurvivorPlan] { await survivors.survivorPlans() }
-    package func replaceNode(_ id: Int32) async -> NodeFarewell { await removal.replaceNode(id) }
-    package func removeNode(_ id: Int32) async -> NodeFarewell { await removal.removeNode(id) }
+    package func replaceNode(_ id: Int32) async -> NodeChangeResult {
+        await removal.replaceNode(id)
+    }
+    package func removeNode(_ id: Int32) async -> NodeChangeResult { await removal.removeNode(id) }
 
-    package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell {
+    package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeChangeResult {
         await removal.setDraining(isDraining, of: id)
     }
 

@@ -38,7 +38,7 @@ final class ReplicaReadiness: Sendable {
         guard image.broker(id)?.registration.incarnation == incarnation,
             current.contains(MetadataPartition.groupID)
         else { return .notReady(reason: "the node's metadata is catching up") }
-        let up = Set(node.nodeIDs.filter(node.hears))
+        let up = Set(node.nodeIDs.filter(node.isLive))
         return await worker.run { [current] in
             let needed = image.storedTopics.flatMap(\.partitions).filter { needs(id, $0, up: up) }
             // After a quick restart, the in-sync replica set may still reflect the previous

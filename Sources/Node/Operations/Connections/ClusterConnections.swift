@@ -82,7 +82,7 @@ package struct ClusterConnections: ConnectionsBackend, NodeCallHandler {
         _ query: ConnectionQuery
     ) async -> Result<ConnectionSelection, Absence> {
         if node == cluster.nodeID { return .success(await select(query)) }
-        guard cluster.hears(node), let network = cluster.network else { return .failure(.down) }
+        guard cluster.isLive(node), let network = cluster.network else { return .failure(.down) }
         guard cluster.image.featureLevel >= .level4 else { return .failure(.featureLevel) }
         guard
             let bytes = try? await network.send(Self.call, query, to: node, within: Self.timeout),

@@ -26,7 +26,7 @@ struct ClusterPages {
         let activities = await client.activities()
         let (health, partitions, groups) = await asked
         let nodes = client.cluster.nodeIDs
-        let alive = nodes.count(where: client.cluster.hears)
+        let alive = nodes.count(where: client.cluster.isLive)
         return await client.worker.run { [client] in
             let topics = client.image.sortedTopics.filter { !$0.isInternal }
             let size = partitions.values.reduce(0) { $0 &+ ($1.leader?.localBytes ?? 0) }

@@ -142,7 +142,7 @@ struct ConsoleClient: Sendable {
     var missingNodes: [Int32] { image.brokers.map(\.id).filter { !canAsk($0) }.sorted() }
 
     private func canAsk(_ node: Int32) -> Bool {
-        node == cluster.nodeID || image.featureLevel >= .level2 && cluster.hears(node)
+        node == cluster.nodeID || image.featureLevel >= .level2 && cluster.isLive(node)
     }
 
     /// Runs `body` for all items concurrently, and returns the results in the items' order.

@@ -91,7 +91,7 @@ package final class ClusterHistory: NodeCallHandler {
             defer { reporters = nodes }
             return reporters
         }
-        guard nodes == earlier, nodes == Set(cluster.nodeIDs.filter(cluster.hears)) else {
+        guard nodes == earlier, nodes == Set(cluster.nodeIDs.filter(cluster.isLive)) else {
             return nil
         }
         return found.values.reduce(into: []) { $0.formUnion($1.ids) }

@@ -8,25 +8,25 @@ import RaftRuntime
 /// next one. Their votes then share WAL writes on every node, and the next topic waits for fewer
 /// writes.
 final class FirstCampaigns {
-    private static let rest = Int64.milliseconds(20)
+    private static let pause = Int64.milliseconds(20)
 
     private let loop: EventLoop
     private var due: [PartitionReplica] = []
-    private var isResting = false
+    private var isPausing = false
 
     init(loop: EventLoop) { self.loop = loop }
 
     func begin(_ replica: PartitionReplica) {
         due.append(replica)
-        if !isResting { campaign() }
+        if !isPausing { campaign() }
     }
 
     private func campaign() {
         for replica in due { campaign(replica) }
-        isResting = !due.isEmpty
+        isPausing = !due.isEmpty
         due = []
-        guard isResting else { return }
-        _ = loop.schedule(after: Self.rest) { [weak self] in self?.campaign() }
+        guard isPausing else { return }
+        _ = loop.schedule(after: Self.pause) { [weak self] in self?.campaign() }
     }
 
     /// Campaigns, and retries until there is a leader, since the other initial voters may not have

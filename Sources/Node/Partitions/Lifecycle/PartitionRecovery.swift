@@ -171,7 +171,7 @@ struct PartitionRecovery: Sendable {
                     votedUpTo: start.votedUpTo,
                     as: own
                 )
-                storage.letPendingRest()
+                storage.deferPending()
                 return storage
             }
             // This is the only voter, so its segments hold all the data that exists.

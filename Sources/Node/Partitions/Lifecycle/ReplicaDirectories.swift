@@ -99,12 +99,14 @@ package struct ReplicaDirectories: Sendable {
 
     /// Removes the files of a topic's partition that was not started or failed to start.
     package func removeUnstarted(_ id: TopicPartition, of topicID: KafkaUUID) async {
-        if await !isAnothers(id, than: topicID) { await remove(id) }
+        if await !belongsToOtherTopic(id, than: topicID) { await remove(id) }
     }
 
     /// Whether the partition's directory belongs, or may belong, to another topic of the same name.
-    package func isAnothers(_ id: TopicPartition, than topicID: KafkaUUID) async -> Bool {
+    package func belongsToOtherTopic(_ id: TopicPartition, than topicID: KafkaUUID) async -> Bool {
         let directory = ClaimedDirectory(environment.directory(of: id), topicID: "\(topicID)")
-        return await environment.segmentWriter.run { (try? directory.isAnothers()) ?? true }
+        return await environment.segmentWriter.run {
+            (try? directory.belongsToOtherTopic()) ?? true
+        }
     }
 }

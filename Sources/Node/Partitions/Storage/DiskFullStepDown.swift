@@ -34,7 +34,7 @@ struct DiskFullStepDown {
     }
 
     /// The best successor: the connected, caught-up voter with the highest match index.
-    static func heir(of status: RaftStatus, linked peers: PeerView) -> ReplicaID? {
+    static func successor(of status: RaftStatus, linked peers: PeerView) -> ReplicaID? {
         status.followersThatKeepUp.filter { peers.isLinked($0.id) }
             .max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
     }

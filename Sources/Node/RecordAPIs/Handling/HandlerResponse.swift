@@ -21,7 +21,7 @@ package struct HandlerResponse<Request: KafkaRequest>: Sendable {
         if let usage = pending.usage {
             pending.end(usage.finish(response, recordBytes: pending.recordBytes, encode: encode))
         } else {
-            pending.end(response.map(encode) ?? .silence)
+            pending.end(response.map(encode) ?? .noResponse)
         }
     }
 

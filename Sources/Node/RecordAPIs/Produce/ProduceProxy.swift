@@ -41,7 +41,7 @@ package actor ProduceProxy: LoopActor {
     package nonisolated let loop: EventLoop
 
     private let calls: any NodeCalls
-    private let hears: @Sendable (Int32) -> Bool
+    private let isLive: @Sendable (Int32) -> Bool
     private let metrics: ProxyMetrics
     private var lanes: [Int32: Lane] = [:]
 
@@ -51,13 +51,13 @@ package actor ProduceProxy: LoopActor {
         calls: any NodeCalls,
         metrics: ProxyMetrics,
         limits: Limits = Limits(),
-        hears: @escaping @Sendable (Int32) -> Bool
+        isLive: @escaping @Sendable (Int32) -> Bool
     ) {
         self.loop = loop
         self.calls = calls
         self.metrics = metrics
         self.limits = limits
-        self.hears = hears
+        self.isLive = isLive
     }
 
     /// Forwards a produce to another node, and waits at most the request's timeout.
@@ -118,7 +118,7 @@ package actor ProduceProxy: LoopActor {
     }
 
     private func ask(_ node: Int32, _ entry: Lane.Entry) async -> Outcome {
-        guard hears(node) else {
+        guard isLive(node) else {
             metrics.failures.increment()
             return .failed(.notLeaderOrFollower, "node \(node), the leader, is unreachable")
         }
@@ -165,7 +165,7 @@ private final class Lane {
     final class Entry {
         enum State {
             case waiting
-            case underWay
+            case inFlight
             case over
         }
 
@@ -187,7 +187,7 @@ private final class Lane {
         }
 
         func begin() {
-            state = .underWay
+            state = .inFlight
             timer?.cancel()
             timer = nil
         }

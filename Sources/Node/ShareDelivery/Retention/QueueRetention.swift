@@ -19,7 +19,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     /// By Raft group.
     private var holds: [UInt64: PartitionHold] = [:]
     /// Whether any group has queue settings, as of a version of the image.
-    private var queuesExist: (version: UInt64, response: Bool)?
+    private var queuesExist: (version: UInt64, exist: Bool)?
 
     private init(_ context: ShareContext, _ monitor: HoldMonitor) {
         self.context = context
@@ -105,12 +105,12 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let published = context.environment.published
         if case let version = published.version, queuesExist?.version != version {
             let image = published.current
-            let response = image.configuredGroups.contains {
+            let exist = image.configuredGroups.contains {
                 context.configurations.resolve($0, in: image).usesQueueSettings
             }
-            queuesExist = (version, response)
+            queuesExist = (version, exist)
         }
-        return queuesExist?.response == true
+        return queuesExist?.exist == true
     }
 
     // MARK: Events

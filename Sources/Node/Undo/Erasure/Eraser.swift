@@ -95,7 +95,7 @@ package struct Eraser: NodeCallHandler {
         let erased = await bucket?.erasedActs(in: image.undo) ?? []
         var remarks = Remarks()
         for (node, response) in await askAll(.disk(acts: ids)) {
-            let reason = cluster.hears(node) ? "does not respond" : "is down"
+            let reason = cluster.isLive(node) ? "does not respond" : "is down"
             remarks.add(
                 response.flatMap { try? Remarks(decoding: $0) }
                     ?? Remarks("node \(node) \(reason)", for: ids)
@@ -165,7 +165,7 @@ package struct Eraser: NodeCallHandler {
         -> ByteSlice?
     {
         guard node != cluster.nodeID else { return await respond(to: request) }
-        guard cluster.hears(node) else { return nil }
+        guard cluster.isLive(node) else { return nil }
         return try? await cluster.network?.send(Self.call, request, to: node, within: timeout)
     }
 }

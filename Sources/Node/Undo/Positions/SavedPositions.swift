@@ -154,7 +154,7 @@ package struct SavedPositions: Sendable {
         let image = cluster.image
         let wanted = image.offsetsPartitions(of: request.group)
         guard image.featureLevel >= .level4, !wanted.isEmpty else { return ([], true) }
-        let nodes = cluster.nodeIDs.filter(cluster.hears)
+        let nodes = cluster.nodeIDs.filter(cluster.isLive)
         let all = await cluster.loop.mapInTasks(nodes) {
             await send(request, to: $0, within: timeout)
         }

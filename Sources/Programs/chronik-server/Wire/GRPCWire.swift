@@ -79,9 +79,11 @@ final class GRPCWire: ClusterWire {
         running.withLock { $0 = Running(calls: calls, listener: listener) }
         streams.start(delegate: delegate)
         guard let listener else { return }
-        let strangers = LogLimiter(every: .seconds(10), clock: settings.platform.clock)
+        let connectionLogLimiter = LogLimiter(every: .seconds(10), clock: settings.platform.clock)
         Task.immediate(executorPreference: loop) {
-            await listener.acceptAll(on: loop, log: Self.log, strangers) { calls.enter($0) }
+            await listener.acceptAll(on: loop, log: Self.log, connectionLogLimiter) {
+                calls.enter($0)
+            }
         }
     }
 

@@ -117,9 +117,11 @@ struct RaftLog {
         guard range.upperBound > stored.upperBound,
             stored.lowerBound + entries.count == stored.upperBound
         else { return entries }
-        let freeSpace = maxBytes - entries.byteCount
-        let rest = tail.entries(in: stored.upperBound..<range.upperBound, maxBytes: freeSpace)
-        if let next = rest.first, next.byteCount <= freeSpace { entries.append(contentsOf: rest) }
+        let remainingBytes = maxBytes - entries.byteCount
+        let rest = tail.entries(in: stored.upperBound..<range.upperBound, maxBytes: remainingBytes)
+        if let next = rest.first, next.byteCount <= remainingBytes {
+            entries.append(contentsOf: rest)
+        }
         return entries
     }
 
@@ -198,10 +200,10 @@ struct RaftLog {
     mutating func takeCommitted(unpersisted: Bool, maxBytes: Int) -> [RaftEntry] {
         guard hasCommitted(unpersisted: unpersisted, maxBytes: maxBytes) else { return [] }
         let range = (applying + 1)..<(applicable(unpersisted: unpersisted) + 1)
-        let freeSpace = maxBytes - applyingBytesTotal
+        let remainingBytes = maxBytes - applyingBytesTotal
         let entries: [RaftEntry]
         do {
-            entries = try self.entries(in: range, maxBytes: freeSpace)
+            entries = try self.entries(in: range, maxBytes: remainingBytes)
         } catch .temporarilyUnavailable {
             waitsForReader = true
             return []

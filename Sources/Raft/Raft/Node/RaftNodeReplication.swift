@@ -11,7 +11,7 @@ extension RaftNode {
                 throw .malformed("acknowledges \(response.index), last is \(log.lastIndex)")
             }
             if let rejection = response.rejection {
-                stepDown(place, rejected: response.index, hint: rejection)
+                handleRejection(place, rejected: response.index, hint: rejection)
             } else {
                 advance(place, to: response.index)
             }
@@ -29,7 +29,7 @@ extension RaftNode {
     }
 
     /// Handles a rejected append by probing for the index at which the logs match.
-    private mutating func stepDown(
+    private mutating func handleRejection(
         _ place: Int,
         rejected: LogIndex,
         hint: Message.Rejection

@@ -32,7 +32,7 @@ final class FrameStream: Sendable {
         case .success(let request?):
             if let known = header.withLock({ $0 }) {
                 if let again = request.header, again != known {
-                    return nonsense("the header changes within a stream")
+                    return failMalformed("the header changes within a stream")
                 }
                 guard let frame = request.frame else { return receive() }
                 handOver(frame, from: known)
@@ -45,7 +45,7 @@ final class FrameStream: Sendable {
     /// Verifies the sender before delivering any frame or reading further.
     private func open(_ request: StreamRequest) {
         guard let header = request.header else {
-            return nonsense("a stream without a header")
+            return failMalformed("a stream without a header")
         }
         let loop = service.loop(of: header.from)
         loop.execute { [self] in
@@ -89,7 +89,7 @@ final class FrameStream: Sendable {
         }
     }
 
-    private func nonsense(_ what: String) {
+    private func failMalformed(_ what: String) {
         service.malformed.increment()
         fail(.malformed(what))
     }

@@ -72,16 +72,16 @@ package final class HostedReplicas: Sendable {
     }
 
     /// Runs `body` on a group's loop, and returns the result that it reports.
-    private func ask<HandlerResponse: Sendable>(
+    private func ask<Value: Sendable>(
         _ group: UInt64,
         _ body:
             @escaping @Sendable (
-                PartitionReplica, @escaping @Sendable (Result<HandlerResponse, RaftError>) -> Void
+                PartitionReplica, @escaping @Sendable (Result<Value, RaftError>) -> Void
             ) -> Void
-    ) async throws(RaftCallError) -> HandlerResponse {
+    ) async throws(RaftCallError) -> Value {
         guard !managers.isEmpty else { throw .raft(.unknownGroup(group)) }
         let manager = managers[placement(group)]
-        let response = PendingResponse<HandlerResponse>()
+        let response = PendingResponse<Value>()
         let run: @Sendable () -> Void = {
             guard let replica = manager.replica(group) else {
                 return response.keep(.failure(.raft(.unknownGroup(group))))

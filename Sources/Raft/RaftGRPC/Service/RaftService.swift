@@ -343,27 +343,27 @@ final class NodeIncarnations: Sendable {
     func opened(_ header: CallHeader) {
         guard header.incarnation != 0 else { return }
         incarnations.withLock { incarnations in
-            var incarnation =
+            var entry =
                 incarnations[header.from]
                 ?? Incarnation(incarnation: header.incarnation, streams: 0)
-            if incarnation.incarnation != header.incarnation {
-                incarnation = Incarnation(incarnation: header.incarnation, streams: 0)
+            if entry.incarnation != header.incarnation {
+                entry = Incarnation(incarnation: header.incarnation, streams: 0)
             }
-            incarnation.streams += 1
-            incarnations[header.from] = incarnation
+            entry.streams += 1
+            incarnations[header.from] = entry
         }
     }
 
     func closed(_ header: CallHeader) {
         guard header.incarnation != 0 else { return }
         incarnations.withLock { incarnations in
-            guard var incarnation = incarnations[header.from],
-                incarnation.incarnation == header.incarnation
+            guard var entry = incarnations[header.from],
+                entry.incarnation == header.incarnation
             else {
                 return
             }
-            incarnation.streams -= 1
-            incarnations[header.from] = incarnation.streams > 0 ? incarnation : nil
+            entry.streams -= 1
+            incarnations[header.from] = entry.streams > 0 ? entry : nil
         }
     }
 }

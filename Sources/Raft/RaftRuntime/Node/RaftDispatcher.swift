@@ -66,7 +66,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
     /// Stops sending heartbeats, so that the other nodes consider this one dead.
     package func stopHeartbeats() {
         onHome { [self] in
-            home.isSilenced = true
+            home.hasStoppedHeartbeats = true
             home.timer?.cancel()
         }
     }
@@ -81,7 +81,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
     }
 
     private func tick() {
-        guard !home.isSilenced else { return }
+        guard !home.hasStoppedHeartbeats else { return }
         for (peer, heartbeat) in home.liveness.tick() {
             transport.send(.heartbeat(heartbeat), to: peer)
         }
@@ -94,7 +94,7 @@ package final class RaftDispatcher: RaftTransportDelegate {
     package var liveIncarnations: [ReplicaID: UInt64] { livePeers.withLock { $0 } }
 
     /// Returns whether a node's heartbeats arrive; callable on any loop.
-    package func hears(_ peer: ReplicaID) -> Bool { livePeers.withLock { $0[peer] != nil } }
+    package func isLive(_ peer: ReplicaID) -> Bool { livePeers.withLock { $0[peer] != nil } }
 
     /// Returns the incarnation in a node's last heartbeat; callable on any loop.
     ///
@@ -140,7 +140,9 @@ package final class RaftDispatcher: RaftTransportDelegate {
             let now = homeLoop.clock.monotonicNanoseconds
             lastHeartbeats.withLock { $0[peer] = (heartbeat.incarnation, now) }
             onHome { [self] in
-                if !home.isSilenced { publish(home.liveness.received(heartbeat, from: peer)) }
+                if !home.hasStoppedHeartbeats {
+                    publish(home.liveness.received(heartbeat, from: peer))
+                }
             }
         case .snapshotChunk(let chunk):
             let manager = manager(of: chunk.group)
@@ -197,7 +199,7 @@ private final class HomeState: @unchecked Sendable {
     // Unchecked: confined to the home loop.
     var liveness: NodeLiveness
     var isSendingHeartbeats = false
-    var isSilenced = false
+    var hasStoppedHeartbeats = false
     var timer: LoopTimer?
 
     init(_ liveness: NodeLiveness) { self.liveness = liveness }

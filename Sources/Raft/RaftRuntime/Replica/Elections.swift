@@ -81,7 +81,7 @@ struct Resignations {
         let term: Term
         let from: ReplicaID
         /// The possible successors, best first.
-        let heirs: [ReplicaID]
+        let successors: [ReplicaID]
         var next: UInt64
         var tries: Int
     }
@@ -98,17 +98,17 @@ struct Resignations {
         now: UInt64
     ) -> [Message] {
         let status = replica.status
-        let heirs = status.peers.filter { $0.id != status.id && !$0.isLearner }
+        let successors = status.peers.filter { $0.id != status.id && !$0.isLearner }
             .sorted { left, right in
                 let (a, b) = (linked.contains(left.id), linked.contains(right.id))
                 return a != b ? a : (left.match, right.id) > (right.match, left.id)
             }.map(\.id)
-        guard !heirs.isEmpty else { return [] }
+        guard !successors.isEmpty else { return [] }
         end(replica.group)
         let resignation = Resignation(
             term: status.term,
             from: status.id,
-            heirs: heirs,
+            successors: successors,
             next: now + 1,
             tries: 1
         )
@@ -118,10 +118,12 @@ struct Resignations {
 
     private static func handOver(_ resignation: Resignation) -> Message {
         CoverageMark.leadershipHandedOver.hit()
-        let heir = resignation.heirs[(resignation.tries - 1) % resignation.heirs.count]
+        let successor = resignation.successors[
+            (resignation.tries - 1) % resignation.successors.count
+        ]
         return Message(
             from: resignation.from,
-            to: heir,
+            to: successor,
             term: resignation.term,
             body: .timeoutNow
         )

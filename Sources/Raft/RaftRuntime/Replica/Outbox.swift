@@ -2,7 +2,7 @@ import Raft
 
 /// Collects a turn's messages from all groups of the loop into one frame per peer.
 struct Outbox {
-    private struct Letter {
+    private struct PendingFrame {
         let peer: ReplicaID
         var messages: [GroupMessage] = []
         var bytes = 0
@@ -13,8 +13,8 @@ struct Outbox {
     private let transport: (any RaftTransport)?
     private let maxFrameBytes: Int
     /// One element per peer to which a message was ever posted.
-    private var letters: [Letter] = []
-    private var hasMail = false
+    private var frames: [PendingFrame] = []
+    private var hasPending = false
 
     init(_ transport: (any RaftTransport)?, maxFrameBytes: Int) {
         self.transport = transport
@@ -24,31 +24,31 @@ struct Outbox {
     mutating func post(_ message: Message, of group: UInt64) {
         guard transport != nil else { return }
         let peer = message.to
-        let place = letters.indices.first { letters[$0].peer == peer } ?? letters.count
-        if place == letters.count { letters.append(Letter(peer: peer)) }
+        let place = frames.indices.first { frames[$0].peer == peer } ?? frames.count
+        if place == frames.count { frames.append(PendingFrame(peer: peer)) }
         let bytes = message.entryBytes
-        if letters[place].bytes + bytes > maxFrameBytes { send(place) }
-        if letters[place].messages.isEmpty {
-            letters[place].messages.reserveCapacity(letters[place].lastCount)
+        if frames[place].bytes + bytes > maxFrameBytes { send(place) }
+        if frames[place].messages.isEmpty {
+            frames[place].messages.reserveCapacity(frames[place].lastCount)
         }
-        letters[place].messages.append(GroupMessage(group: group, message: message))
-        letters[place].bytes += bytes
-        hasMail = true
+        frames[place].messages.append(GroupMessage(group: group, message: message))
+        frames[place].bytes += bytes
+        hasPending = true
     }
 
     mutating func flush() {
-        guard hasMail else { return }
-        hasMail = false
-        for place in letters.indices { send(place) }
+        guard hasPending else { return }
+        hasPending = false
+        for place in frames.indices { send(place) }
     }
 
     private mutating func send(_ place: Int) {
-        guard !letters[place].messages.isEmpty else { return }
-        let messages = letters[place].messages
-        letters[place].messages = []
-        letters[place].bytes = 0
-        letters[place].lastCount = messages.count
-        transport?.send(.messages(messages), to: letters[place].peer)
+        guard !frames[place].messages.isEmpty else { return }
+        let messages = frames[place].messages
+        frames[place].messages = []
+        frames[place].bytes = 0
+        frames[place].lastCount = messages.count
+        transport?.send(.messages(messages), to: frames[place].peer)
     }
 
     func send(_ frame: PeerFrame, to peer: ReplicaID) { transport?.send(frame, to: peer) }

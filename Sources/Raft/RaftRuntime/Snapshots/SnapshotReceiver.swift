@@ -50,7 +50,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             // A sender that offers another snapshot has given up the previous one.
             guard
                 metadata.index > current.metadata.index || message.term > current.message.term
-                    || message.from == current.message.from || isForsaken(current, in: manager)
+                    || message.from == current.message.from || isAbandoned(current, in: manager)
             else { return }
             current.sink.discard()
             transfer = nil
@@ -76,7 +76,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         respond(replica)
     }
 
-    private func isForsaken(_ transfer: Transfer, in manager: RaftReplicaManager) -> Bool {
+    private func isAbandoned(_ transfer: Transfer, in manager: RaftReplicaManager) -> Bool {
         let timeout = Self.timeout * UInt64(manager.config.snapshotRetryTicks)
         return manager.ticks > transfer.lastActivity + timeout
     }
@@ -240,7 +240,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     func tick(_ replica: PartitionReplica) -> Bool {
         guard let current = transfer else { return false }
         let isOvertaken = replica.node.commit >= current.metadata.index
-        if !current.isWriting && (isOvertaken || isForsaken(current, in: replica.manager)) {
+        if !current.isWriting && (isOvertaken || isAbandoned(current, in: replica.manager)) {
             abandon(in: replica.manager)
         }
         return transfer != nil

@@ -26,7 +26,7 @@ struct StagedRecords {
 
     private var records: [WALRecord] = []
     /// The number of records that may wait for the next one, because nothing depends on them.
-    private var resting = 0
+    private var deferredCount = 0
     private var storeWrite = StoreWrite.idle
     /// Some are older entries that move to a later WAL file, and a store takes only new ones.
     private var hasMovedEntries = false
@@ -34,9 +34,9 @@ struct StagedRecords {
     private static let shortBytes = 64
     private static let keptCapacity = 64
 
-    var hasPending: Bool { records.count > resting }
+    var hasPending: Bool { records.count > deferredCount }
 
-    var isResting: Bool { resting > 0 }
+    var hasDeferred: Bool { deferredCount > 0 }
 
     var payloadBytes: Int { records.reduce(0) { $0 + $1.payload.count } }
 
@@ -47,9 +47,9 @@ struct StagedRecords {
 
     mutating func append(_ record: consuming WALRecord) { records.append(record) }
 
-    mutating func letRest() { resting = records.count }
+    mutating func deferAll() { deferredCount = records.count }
 
-    mutating func wake() { resting = 0 }
+    mutating func wake() { deferredCount = 0 }
 
     /// Keeps the next records, and all that wait with them, from being offered to a store.
     mutating func expectMovedEntries() {
@@ -69,7 +69,7 @@ struct StagedRecords {
             batch.append(contentsOf: records)
             records.removeAll(keepingCapacity: count <= Self.keptCapacity)
         }
-        resting = 0
+        deferredCount = 0
         storeWrite = .idle
         hasMovedEntries = false
         return count
@@ -81,7 +81,7 @@ struct StagedRecords {
         guard case .written(let written) = storeWrite else { return nil }
         batch.append(contentsOf: records[..<written.count])
         records.removeFirst(written.count)
-        resting = 0
+        deferredCount = 0
         return written
     }
 

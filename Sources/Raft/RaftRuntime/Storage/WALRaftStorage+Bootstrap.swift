@@ -30,7 +30,7 @@ extension WALRaftStorage {
 
     /// Whether this is an initial member's log unchanged: the replica may have voted, but has
     /// acknowledged nothing.
-    package var isAsFounded: Bool {
+    package var isAsBootstrapped: Bool {
         base.index == Self.bootstrapBase.index && lastIndex == base.index
             && hardState.commit <= base.index && abstention == nil && !isInDoubt
     }

@@ -439,7 +439,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     ///
     /// This suits a new log, which would be created identically after a crash. It is then written
     /// together with the replica's first vote or entry.
-    package func letPendingRest() { staged.letRest() }
+    package func deferPending() { staged.deferAll() }
 
     /// Removes and returns all staged records, in order.
     package func takeStaged() -> [WALRecord] {
@@ -479,7 +479,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// The lowest WAL file that holds something the group still needs.
     package var oldestFile: UInt64 {
         // The group has written nothing, and no write is in progress.
-        if staged.isResting { return .max }
+        if staged.hasDeferred { return .max }
         let needed = min(stateFile, held?.file ?? .max, replacedFile ?? .max)
         return min(needed, oldestEntryFile ?? .max)
     }

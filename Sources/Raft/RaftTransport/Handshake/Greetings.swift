@@ -94,7 +94,7 @@ struct HelloResponse: Equatable {
     var versions: ClosedRange<UInt8>
     var refusal: HandshakeRefusal.Reason?
     var responder: NodeIdentity
-    var rival: PeerIncarnation?
+    var conflicting: PeerIncarnation?
 
     var bytes: ByteSlice {
         var writer = ByteWriter(capacity: 64)
@@ -104,8 +104,8 @@ struct HelloResponse: Equatable {
         writer.write(responder.node.rawValue)
         writer.write(responder.incarnation)
         writer.write(short: responder.cluster)
-        writer.write(rival?.incarnation ?? 0)
-        writer.write(short: rival?.directory ?? "")
+        writer.write(conflicting?.incarnation ?? 0)
+        writer.write(short: conflicting?.directory ?? "")
         return Envelope.seal(Envelope.response, writer.finishContiguous())
     }
 
@@ -119,7 +119,7 @@ struct HelloResponse: Equatable {
             let node = ReplicaID(try reader.read(UInt64.self))
             let incarnation = try reader.read(UInt64.self)
             let cluster = try reader.readShort()
-            let rival = PeerIncarnation(
+            let conflicting = PeerIncarnation(
                 incarnation: try reader.read(),
                 directory: try reader.readShort()
             )
@@ -127,7 +127,7 @@ struct HelloResponse: Equatable {
                 versions: versions,
                 refusal: refusal,
                 responder: NodeIdentity(cluster: cluster, node: node, incarnation: incarnation),
-                rival: rival == PeerIncarnation() ? nil : rival
+                conflicting: conflicting == PeerIncarnation() ? nil : conflicting
             )
         } catch {
             throw .malformed
@@ -148,7 +148,7 @@ extension HandshakeRefusal {
             responder: response.responder,
             callerVersions: hello.versions,
             responderVersions: response.versions,
-            rival: response.rival
+            conflicting: response.conflicting
         )
     }
 }

@@ -79,7 +79,7 @@ package struct HandshakeRefusal: Error, Equatable, Sendable, CustomStringConvert
     package var callerVersions: ClosedRange<UInt8>
     package var responderVersions: ClosedRange<UInt8>
     /// For a duplicate, the process that the responder knows under the caller's id.
-    package var rival: PeerIncarnation?
+    package var conflicting: PeerIncarnation?
 
     package var description: String {
         switch reason {
@@ -93,7 +93,7 @@ package struct HandshakeRefusal: Error, Equatable, Sendable, CustomStringConvert
                 + responder.cluster
         case .duplicateNode:
             "node \(caller.node) \(caller.peerIncarnation) called node \(responder.node), but another process "
-                + "uses its id" + (rival.map { ": node \(caller.node) \($0)" } ?? "")
+                + "uses its id" + (conflicting.map { ": node \(caller.node) \($0)" } ?? "")
         case .unsupportedVersion:
             "node \(caller.node) speaks versions \(callerVersions) of the protocol, node "
                 + "\(responder.node) \(responderVersions)"

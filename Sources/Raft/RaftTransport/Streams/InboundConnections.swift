@@ -23,12 +23,12 @@ import Synchronization
 final class InboundConnections: Sendable {
     enum Verdict {
         case admitted(replacing: [IncomingConnection])
-        case refused(HandshakeRefusal.Reason, rival: PeerIncarnation?)
+        case refused(HandshakeRefusal.Reason, conflicting: PeerIncarnation?)
         /// The node is stopping and sends no response.
         case closed
     }
 
-    private struct Guest {
+    private struct AdmittedConnection {
         let connection: IncomingConnection
         let peer: ReplicaID
         let stream: UInt8
@@ -40,7 +40,7 @@ final class InboundConnections: Sendable {
         /// The data directory ids that the cluster has recorded.
         var directories: [ReplicaID: String] = [:]
         /// The admitted connections, in order of arrival.
-        var guests: [Guest] = []
+        var admitted: [AdmittedConnection] = []
         /// The connections in their handshake, oldest first.
         var unfinished: [IncomingConnection] = []
         var isClosed = false
@@ -86,18 +86,20 @@ final class InboundConnections: Sendable {
         let peerIncarnation = hello.caller.peerIncarnation
         let verdict = state.withLock { state -> Verdict in
             if state.isClosed { return .closed }
-            guard state.peers.contains(peer) else { return .refused(.unknownPeer, rival: nil) }
-            if let rival = rival(of: hello, in: state, now: now) {
-                return .refused(.duplicateNode, rival: rival)
+            guard state.peers.contains(peer) else {
+                return .refused(.unknownPeer, conflicting: nil)
             }
-            let isReplaced = { (guest: Guest) in
-                guest.peer == peer
-                    && (guest.stream == hello.stream || guest.peerIncarnation != peerIncarnation)
+            if let conflicting = conflictingIncarnation(of: hello, in: state, now: now) {
+                return .refused(.duplicateNode, conflicting: conflicting)
             }
-            let replaced = state.guests.filter(isReplaced).map(\.connection)
-            state.guests.removeAll(where: isReplaced)
-            state.guests.append(
-                Guest(
+            let isReplaced = { (entry: AdmittedConnection) in
+                entry.peer == peer
+                    && (entry.stream == hello.stream || entry.peerIncarnation != peerIncarnation)
+            }
+            let replaced = state.admitted.filter(isReplaced).map(\.connection)
+            state.admitted.removeAll(where: isReplaced)
+            state.admitted.append(
+                AdmittedConnection(
                     connection: connection,
                     peer: peer,
                     stream: hello.stream,
@@ -116,15 +118,19 @@ final class InboundConnections: Sendable {
     }
 
     /// Returns another incarnation of the caller's node that prevents its admission.
-    private func rival(of hello: Hello, in state: State, now: Int64) -> PeerIncarnation? {
+    private func conflictingIncarnation(
+        of hello: Hello,
+        in state: State,
+        now: Int64
+    ) -> PeerIncarnation? {
         let (peer, peerIncarnation) = (hello.caller.node, hello.caller.peerIncarnation)
         let isKnown =
             !peerIncarnation.directory.isEmpty
             && state.directories[peer] == peerIncarnation.directory
-        return state.guests.first { guest in
-            guest.peer == peer && guest.peerIncarnation != peerIncarnation
-                && !(isKnown && guest.peerIncarnation.directory != peerIncarnation.directory)
-                && now - guest.connection.lastContact.load(ordering: .relaxed) < timeout
+        return state.admitted.first { entry in
+            entry.peer == peer && entry.peerIncarnation != peerIncarnation
+                && !(isKnown && entry.peerIncarnation.directory != peerIncarnation.directory)
+                && now - entry.connection.lastContact.load(ordering: .relaxed) < timeout
         }?.peerIncarnation
     }
 
@@ -134,15 +140,15 @@ final class InboundConnections: Sendable {
     }
 
     func left(_ connection: IncomingConnection, _ peer: ReplicaID) {
-        state.withLock { $0.guests.removeAll { $0.connection === connection } }
+        state.withLock { $0.admitted.removeAll { $0.connection === connection } }
     }
 
     /// Sets the peers that may connect, and returns the connections of all others.
     func setPeers(_ peers: Set<ReplicaID>) -> [IncomingConnection] {
         state.withLock { state in
             state.peers = peers
-            let leaving = state.guests.filter { !peers.contains($0.peer) }
-            state.guests.removeAll { !peers.contains($0.peer) }
+            let leaving = state.admitted.filter { !peers.contains($0.peer) }
+            state.admitted.removeAll { !peers.contains($0.peer) }
             return leaving.map(\.connection)
         }
     }
@@ -152,8 +158,8 @@ final class InboundConnections: Sendable {
         state.withLock { state in
             state.isClosed = true
             state.peers = []
-            defer { state.guests = [] }
-            return state.guests.map(\.connection)
+            defer { state.admitted = [] }
+            return state.admitted.map(\.connection)
         }
     }
 }

@@ -107,13 +107,13 @@ actor IncomingConnection: LoopActor {
                 socket: socket,
                 reader: reader
             )
-            let (refusal, rival, cause) = try await admit(hello, stamps)
+            let (refusal, conflicting, cause) = try await admit(hello, stamps)
             guard !isEnding else { return nil }
             let response = HelloResponse(
                 versions: stamps.versions,
                 refusal: refusal,
                 responder: context.identity,
-                rival: rival
+                conflicting: conflicting
             )
             try await socket.write(ByteRope(response.bytes))
             guard let refusal else { return hello }
@@ -169,7 +169,8 @@ actor IncomingConnection: LoopActor {
     private func admit(
         _ hello: Hello,
         _ stamps: StampExchange
-    ) async throws -> (HandshakeRefusal.Reason?, rival: PeerIncarnation?, cause: PeerRefusal?) {
+    ) async throws -> (HandshakeRefusal.Reason?, conflicting: PeerIncarnation?, cause: PeerRefusal?)
+    {
         if context.configuration.members?.isRemoved(directory: hello.caller.directory) == true {
             return (.unknownPeer, nil, nil)
         }
@@ -182,7 +183,7 @@ actor IncomingConnection: LoopActor {
         let now = loop.clock.monotonicNanoseconds
         lastContact.store(now, ordering: .relaxed)
         switch inbound.admit(self, hello, now: now) {
-        case .refused(let reason, let rival): return (reason, rival, nil)
+        case .refused(let reason, let conflicting): return (reason, conflicting, nil)
         case .closed:
             isEnding = true
             return (nil, nil, nil)
@@ -197,7 +198,7 @@ actor IncomingConnection: LoopActor {
     private func report(_ refusal: HandshakeRefusal, _ cause: PeerRefusal?) {
         let reason = cause?.description ?? refusal.description
         context.metrics.refused(refusal.reason, byUs: true)
-        context.strangers.limited { suppressed in
+        context.connectionLogLimiter.limited { suppressed in
             context.log.warning(
                 "a connection of another node is refused",
                 ["address": address, "reason": reason, "suppressed": "\(suppressed)"]

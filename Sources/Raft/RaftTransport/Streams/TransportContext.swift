@@ -10,7 +10,7 @@ final class TransportContext: Sendable {
     let delegate: any RaftTransportDelegate
     /// Rate-limits the log lines that inbound connections cause, whether or not the caller is
     /// known.
-    let strangers: LogLimiter
+    let connectionLogLimiter: LogLimiter
     let outages: PeerOutages
 
     init(
@@ -25,7 +25,7 @@ final class TransportContext: Sendable {
         self.log = log
         self.delegate = delegate
         outages = PeerOutages(log: log, clock: clock)
-        strangers = LogLimiter(every: .seconds(1), clock: clock)
+        connectionLogLimiter = LogLimiter(every: .seconds(1), clock: clock)
     }
 
     var identity: NodeIdentity { configuration.identity }
@@ -43,7 +43,7 @@ final class TransportContext: Sendable {
         case is SecretError: metrics.secretFailures.increment()
         default: metrics.malformed.increment()
         }
-        strangers.limited { suppressed in
+        connectionLogLimiter.limited { suppressed in
             log.warning(
                 "a connection on the Raft port is closed because \(cause)",
                 [

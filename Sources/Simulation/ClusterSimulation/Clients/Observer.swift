@@ -16,7 +16,7 @@ final class Observer: @unchecked Sendable {
 
     private let pace: Int64
     private var seen: [TopicPartition: Mark] = [:]
-    private var reigns: [TopicPartition: Int32] = [:]
+    private var leaderEpochs: [TopicPartition: Int32] = [:]
 
     init(of node: SimulatedNode, in world: ClusterWorld) {
         self.node = node
@@ -50,9 +50,9 @@ final class Observer: @unchecked Sendable {
                 let place = TopicPartition(topic: name, partition: partition.partitionIndex)
                 places.append(place)
                 guard partition.leaderId == node.id, partition.leaderEpoch >= 0,
-                    reigns[place] != partition.leaderEpoch
+                    leaderEpochs[place] != partition.leaderEpoch
                 else { continue }
-                reigns[place] = partition.leaderEpoch
+                leaderEpochs[place] = partition.leaderEpoch
                 client.world.counts.leaders += 1
                 client.world.record(
                     .leader(node: node.id, place, epoch: partition.leaderEpoch)

@@ -79,7 +79,7 @@ final class ProducerLane: @unchecked Sendable {
                 await waitUntil { self.inFlight == 0 }
                 if !mustSendAgain && !pending.isEmpty { mustSendAgain = true }
             } else if inFlight < window {
-                await findWay()
+                await findRoute()
                 guard let way, !way.connection.isClosed, !mustSendAgain else { continue }
                 sendNew(way.node, way.connection)
                 await client.rest(upTo: producer.pace)
@@ -104,7 +104,7 @@ final class ProducerLane: @unchecked Sendable {
     // MARK: Sending
 
     /// Finds the leader's connection; switches connections only while nothing is in flight.
-    private func findWay() async {
+    private func findRoute() async {
         let leader = await client.leader(of: place)
         if let way, way.node == leader, !way.connection.isClosed { return }
         await waitUntil { self.inFlight == 0 }
@@ -160,7 +160,7 @@ final class ProducerLane: @unchecked Sendable {
     /// Resends the unacknowledged batches, oldest first, one request at a time.
     private func sendAgain() async {
         while let batch = pending.first {
-            await findWay()
+            await findRoute()
             guard let way else { continue }
             let response = await produce(batch, at: way.node, way.connection)
             settle(batch, response)

@@ -135,7 +135,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         incarnation += 1
         state = .starting
         startedAt = simulation.clock.monotonicNanoseconds
-        let lifetime = incarnation
+        let current = incarnation
         let platform = SimulatedPlatform(
             simulation,
             host: host,
@@ -154,13 +154,13 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         Task(executorPreference: platform.loops[0]) { [self, settings] in
             do {
                 let started = try await Node.start(settings, on: platform)
-                guard incarnation == lifetime else { return }
+                guard incarnation == current else { return }
                 (node, state, onLogGone) = (started, .up, nil)
                 if isWiped && mayBeReplaced { (isWiped, isReplaced) = (false, true) }
                 narrate("node \(id) is up")
                 onUp?()
             } catch {
-                guard incarnation == lifetime, platform.isOn else { return }
+                guard incarnation == current, platform.isOn else { return }
                 end("did not start: \(error)")
                 if isRefusalOfLevel(error) {
                     maxFeatureLevel = .newest
@@ -201,9 +201,9 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
 
     /// Ends the process after its current turn.
     private func endSoon(_ how: String, then next: @escaping () -> Void = {}) {
-        let lifetime = incarnation
+        let current = incarnation
         simulation.after(0) { [self] in
-            guard incarnation == lifetime else { return }
+            guard incarnation == current else { return }
             end(how)
             next()
         }
@@ -213,11 +213,11 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     func stop() {
         guard state == .up, let node, let platform else { return }
         state = .stopping
-        let lifetime = incarnation
+        let current = incarnation
         Task(executorPreference: platform.loops[0]) { [self] in
             var failure: (any Error)?
             do { try await node.stop() } catch { failure = error }
-            guard incarnation == lifetime else { return }
+            guard incarnation == current else { return }
             end(failure.map { "stopped with \($0)" } ?? "stopped", isClean: failure == nil)
         }
     }

@@ -445,7 +445,7 @@ package final class LinkRun: @unchecked Sendable {
             outcome.deliveries += world.counts.deliveries
             outcome.schemas += world.counts.schemas
             outcome.topics += world.counts.topics
-            outcome.leaders += world.counts.reigns
+            outcome.leaders += world.counts.leaderEpochs
             outcome.responseCount += world.counts.responseCount
         }
         let counts =

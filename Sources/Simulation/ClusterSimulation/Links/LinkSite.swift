@@ -192,7 +192,7 @@ final class LinkSite: @unchecked Sendable {
             for topic in topics {
                 lines.append("\(topic.name) \(topic.configs.sorted { $0.key < $1.key })")
                 for place in topic.places {
-                    let end = await reader.insist { await reader.end(of: place) }
+                    let end = await reader.retry { await reader.end(of: place) }
                     lines.append("\(place) ends at \(end)")
                 }
             }

@@ -36,10 +36,10 @@ final class MirrorWatcher: @unchecked Sendable {
             SiteReader(Self.consumer, in: world), SiteReader(Self.consumer, in: source.world)
         )
         // A copy that begins late has a gap below the source's start, until its own start follows.
-        _ = await ours.insist {
+        _ = await ours.retry {
             await ours.end(of: place).flatMap { $0 > 0 || cutOverAt != nil ? $0 : nil }
         }
-        let start = await theirs.insist { await theirs.start(of: place) }
+        let start = await theirs.retry { await theirs.start(of: place) }
         let reader = PartitionReader(Self.consumer, ours.client, of: place, from: start)
         while cutOverAt == nil {
             _ = await reader.poll(waitMilliseconds: 500)

@@ -64,7 +64,7 @@ final class SiteReader: @unchecked Sendable {
     }
 
     /// Asks until it has a response.
-    func insist<Value>(_ ask: () async -> Value?) async -> Value {
+    func retry<Value>(_ ask: () async -> Value?) async -> Value {
         while true {
             if let value = await ask() { return value }
             await client.pause(upTo: .milliseconds(200))
@@ -73,7 +73,7 @@ final class SiteReader: @unchecked Sendable {
 
     func allPositions(of groups: [String]) async -> [Position] {
         var found: [Position] = []
-        for group in groups { found += await insist { await positions(of: group) } }
+        for group in groups { found += await retry { await positions(of: group) } }
         return found
     }
 
@@ -83,7 +83,7 @@ final class SiteReader: @unchecked Sendable {
         for topic in topics {
             for (place, partition) in zip(topic.places, topic.partitions) {
                 for node in partition.assignment.replicas.sorted() {
-                    let log = await insist { await self.log(of: place, on: node) }
+                    let log = await retry { await self.log(of: place, on: node) }
                     found[place, default: []].append((node, log))
                 }
             }

@@ -77,7 +77,7 @@ struct SiteState {
     /// A position beyond the end stands for that end.
     private mutating func addPositions(by reader: SiteReader) async {
         for position in await reader.allPositions(of: plan.allGroups) {
-            let end = await reader.insist { await reader.end(of: position.place) }
+            let end = await reader.retry { await reader.end(of: position.place) }
             set(
                 .positions,
                 position.group,
@@ -94,7 +94,7 @@ struct SiteState {
     ) async {
         let request = DescribeShareGroupOffsetsRequest(groups: [group])
         let partitions =
-            await reader.insist {
+            await reader.retry {
                 let outcome = await reader.requests
                     .send(request, version: 1, to: .groupCoordinator(group)) { response in
                         let partitions = response.groups.flatMap(\.topics).flatMap(\.partitions)

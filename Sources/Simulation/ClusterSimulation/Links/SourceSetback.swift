@@ -103,11 +103,11 @@ final class SourceSetback: @unchecked Sendable {
             SiteReader("after-setback", in: world), SiteReader("lag", in: mirror.world)
         )
         for place in places where theirs.client.generator.chance(3, in: 4) {
-            let goal = await ours.insist { await ours.end(of: place) }
-            var end = await theirs.insist { await theirs.end(of: place) }
+            let goal = await ours.retry { await ours.end(of: place) }
+            var end = await theirs.retry { await theirs.end(of: place) }
             while end <= goal {
                 await theirs.write(min(max(1, goal - end), Self.maxBatchRecords), to: place)
-                end = await theirs.insist { await theirs.end(of: place) }
+                end = await theirs.retry { await theirs.end(of: place) }
             }
         }
     }

@@ -231,7 +231,7 @@ final class RegistryWorkload: @unchecked Sendable {
         for node in nodes where isWritable { await registerOne(on: node) }
         while !world.isOver {
             var lists: [[Entry]?] = []
-            for node in nodes { lists.append(await insist(on: node) { await $0.list() }) }
+            for node in nodes { lists.append(await retry(on: node) { await $0.list() }) }
             if lists.allSatisfy({ $0 == lists[0] }) { return }
             lastFailure = "the nodes list different versions: \(lists.map { $0?.count ?? 0 })"
             await client.pause(upTo: .seconds(1))
@@ -241,11 +241,11 @@ final class RegistryWorkload: @unchecked Sendable {
     func registerOne(on node: SimulatedNode) async {
         let schema = newSchema()
         let subject = subject("only-\(schema)", on: node)
-        _ = await insist(on: node) { await $0.register(schema, in: subject) }
+        _ = await retry(on: node) { await $0.register(schema, in: subject) }
     }
 
     /// Repeats a request until it succeeds; `nil` if the run ends first.
-    private func insist<Value: Sendable>(
+    private func retry<Value: Sendable>(
         on node: SimulatedNode,
         _ request: (RegistryCalls) async -> Value?
     ) async -> Value? {

@@ -564,7 +564,7 @@ package final class ClusterRun {
         outcome.commits = world.counts.commits
         outcome.transactions = world.counts.transactions
         outcome.topics = world.counts.topics
-        outcome.leaders = world.counts.reigns
+        outcome.leaders = world.counts.leaderEpochs
         outcome.responseCount = world.counts.responseCount
         outcome.securityChanges = world.counts.securityChanges
         outcome.logins = world.counts.logins

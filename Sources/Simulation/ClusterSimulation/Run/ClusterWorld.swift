@@ -54,14 +54,14 @@ struct WorldCounts {
     /// The requests of all kinds that got a response.
     var responseCount = 0
     /// The number of distinct leader epochs that clients have seen, over all partitions.
-    private(set) var reigns = 0
+    private(set) var leaderEpochs = 0
     private var epochs: [TopicPartition: Int32] = [:]
 
     /// Records a leader epoch that a client has seen; other clients may have seen it already.
     mutating func recordEpoch(_ epoch: Int32, of place: TopicPartition) {
         guard epoch > epochs[place] ?? -1 else { return }
         epochs[place] = epoch
-        reigns += 1
+        leaderEpochs += 1
     }
 
 }

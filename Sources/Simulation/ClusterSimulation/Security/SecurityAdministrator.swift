@@ -28,8 +28,8 @@ final class SecurityAdministrator {
 
     func run() async {
         for account in [Account.alice, .bob, .mallory] {
-            await insist(on: .password(of: account))
-            if account != .mallory { await insist(on: .record(.acl(acls(of: account)[0]))) }
+            await retry(on: .password(of: account))
+            if account != .mallory { await retry(on: .record(.acl(acls(of: account)[0]))) }
         }
         while !world.areProducersEnding {
             await base.rest(upTo: pace)
@@ -85,7 +85,7 @@ final class SecurityAdministrator {
         }
     }
 
-    private func insist(on change: Change) async {
+    private func retry(on change: Change) async {
         while !world.areProducersEnding, !(await send(change)) { await base.rest(upTo: pace) }
     }
 

@@ -29,7 +29,7 @@ struct CommitChecks {
     }
 
     private var writes: [Register: [Write]] = [:]
-    private var underWay: [Writer: Int] = [:]
+    private var inFlight: [Writer: Int] = [:]
     private var asked: [Question: Int] = [:]
 
     static func check(
@@ -68,12 +68,12 @@ struct CommitChecks {
     ) {
         let register = writer.register
         if phase == .invoke {
-            underWay[writer] = writes[register, default: []].count
+            inFlight[writer] = writes[register, default: []].count
             writes[register, default: []].append(Write(offset: offset, began: now))
             return
         }
         let index: Int
-        if let begun = underWay.removeValue(forKey: writer) {
+        if let begun = inFlight.removeValue(forKey: writer) {
             index = begun
         } else {
             // A history that only says how commits ended.

@@ -48,16 +48,16 @@ enum ServerChecks {
         _ events: [HistoryEvent],
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
-        struct Reign: Hashable {
+        struct PartitionEpoch: Hashable {
             let place: TopicPartition
             let epoch: Int32
         }
-        var leaders: [Reign: Int32] = [:]
+        var leaders: [PartitionEpoch: Int32] = [:]
         for event in events {
             guard case .leader(let node, let place, let epoch) = event.what else { continue }
-            let reign = Reign(place: place, epoch: epoch)
-            let known = leaders[reign] ?? node
-            leaders[reign] = known
+            let partitionEpoch = PartitionEpoch(place: place, epoch: epoch)
+            let known = leaders[partitionEpoch] ?? node
+            leaders[partitionEpoch] = known
             if known != node {
                 violate(
                     .twoLeaders,

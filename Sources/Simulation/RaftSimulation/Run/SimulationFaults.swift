@@ -28,34 +28,34 @@ extension Simulation {
     func injectFault() {
         let interval = 2 * conditions.faultInterval
         queue.add(.fault, at: time + random.number(in: 1...interval))
-        let injector = possibleFaults
-        guard !injector.isEmpty else { return }
-        perform(random.pick(injector))
+        let candidates = possibleFaults
+        guard !candidates.isEmpty else { return }
+        perform(random.pick(candidates))
     }
 
     /// The enabled faults, each repeated in proportion to its probability.
     private var possibleFaults: [Fault] {
         let faults = conditions.faults
-        var injector: [Fault] = []
-        if faults.contains(.partitions) { injector += [.cut, .cut, .heal, .heal] }
-        if faults.contains(.oneWayPartitions) { injector += [.cutOneWay, .heal] }
-        if faults.contains(.pauses) { injector += [.pause] }
-        if faults.contains(.crashes) { injector += [.crash, .crash, .crash] }
-        if faults.contains(.crashes) && random.oneIn(4) { injector += [.crashAll] }
-        if faults.contains(.damage) { injector += [.damage] }
-        if faults.contains(.syncErrors) { injector += [.failSync] }
-        if faults.contains(.fullDisks) { injector += [.fillDisk] }
-        if faults.contains(.slowDisks) { injector += [.slowDisk] }
-        if faults.contains(.lostDisks) && random.oneIn(8) { injector += [.loseDisk] }
-        if faults.contains(.membership) { injector += [.change, .change, .change] }
-        if faults.contains(.snapshots) { injector += [.compact, .compact, .report] }
-        if faults.contains(.clocks) { injector += [.shiftClock] }
+        var candidates: [Fault] = []
+        if faults.contains(.partitions) { candidates += [.cut, .cut, .heal, .heal] }
+        if faults.contains(.oneWayPartitions) { candidates += [.cutOneWay, .heal] }
+        if faults.contains(.pauses) { candidates += [.pause] }
+        if faults.contains(.crashes) { candidates += [.crash, .crash, .crash] }
+        if faults.contains(.crashes) && random.oneIn(4) { candidates += [.crashAll] }
+        if faults.contains(.damage) { candidates += [.damage] }
+        if faults.contains(.syncErrors) { candidates += [.failSync] }
+        if faults.contains(.fullDisks) { candidates += [.fillDisk] }
+        if faults.contains(.slowDisks) { candidates += [.slowDisk] }
+        if faults.contains(.lostDisks) && random.oneIn(8) { candidates += [.loseDisk] }
+        if faults.contains(.membership) { candidates += [.change, .change, .change] }
+        if faults.contains(.snapshots) { candidates += [.compact, .compact, .report] }
+        if faults.contains(.clocks) { candidates += [.shiftClock] }
         if faults.contains(.leadership) {
-            injector += [.transfer, .quiesce, .wake, .report]
+            candidates += [.transfer, .quiesce, .wake, .report]
             // Both bypass a leader's lease.
-            if !usesLeases { injector += [.campaign, .forgetLeader] }
+            if !usesLeases { candidates += [.campaign, .forgetLeader] }
         }
-        return injector
+        return candidates
     }
 
     private func perform(_ fault: Fault) {

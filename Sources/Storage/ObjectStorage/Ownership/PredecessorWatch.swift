@@ -22,7 +22,7 @@ package struct PredecessorWatch: Sendable {
             last = (generations, points, now)
             return false
         }
-        guard now - last.since >= bucket.ownership.silence,
+        guard now - last.since >= bucket.ownership.inactivityTimeout,
             !standing.listing.successors.contains(where: { $0 > own })
         else { return false }
         // A predecessor that continued after the restore has records that this cluster would

@@ -63,14 +63,19 @@ package final class PrefixOwnership: RemoteStoreStatus {
     private static let maxSteps = 16
 
     /// How long, in nanoseconds, another cluster must be inactive to count as gone.
-    package let silence: Int64
+    package let inactivityTimeout: Int64
     let clock: any Clock
     private let store: RetryingStore
     private let state: Mutex<State>
 
-    init(_ store: RetryingStore, silence: Int64, clock: any Clock, generator: SeededGenerator) {
+    init(
+        _ store: RetryingStore,
+        inactivityTimeout: Int64,
+        clock: any Clock,
+        generator: SeededGenerator
+    ) {
         self.store = store
-        self.silence = silence
+        self.inactivityTimeout = inactivityTimeout
         self.clock = clock
         state = Mutex(State(generator: generator))
     }
@@ -97,7 +102,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     package var hasRaised: Bool { state.withLock { $0.heldSince != nil } }
 
-    private var probation: Int64 { min(.seconds(30), silence / 2) }
+    private var probation: Int64 { min(.seconds(30), inactivityTimeout / 2) }
 
     /// A running cluster must check this often to notice a copy before the copy deletes anything.
     package var checkInterval: Int64 { probation / 3 }
@@ -105,7 +110,7 @@ package final class PrefixOwnership: RemoteStoreStatus {
     package var deletionScope: DeletionScope {
         let now = clock.monotonicNanoseconds
         let held = state.withLock { $0.hasRestarted ? now - ($0.heldSince ?? now) : Int64.max }
-        return held < probation ? .nothing : held < silence ? .accountedFor : .everything
+        return held < probation ? .nothing : held < inactivityTimeout ? .accountedFor : .everything
     }
 
     // MARK: Operations

@@ -129,10 +129,10 @@ import Testing
         try coordinator.settleStreams()
         let members = try coordinator.streamsGroup().members
         #expect(members.flatMap(\.assignment.named.standby).sorted() == ["0_0", "0_1", "0_2"])
-        let heir = try #require(members.first { $0.assignment.named.standby.contains("0_0") })
+        let successor = try #require(members.first { $0.assignment.named.standby.contains("0_0") })
         try coordinator.streams(.init("a", epoch: -1))
         try coordinator.settleStreams()
-        #expect(try coordinator.thread(heir.memberId).assignment.named.active.contains("0_0"))
+        #expect(try coordinator.thread(successor.memberId).assignment.named.active.contains("0_0"))
     }
 
     // MARK: Statuses

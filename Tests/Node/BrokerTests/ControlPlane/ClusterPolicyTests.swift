@@ -148,7 +148,7 @@ import Testing
             loop: first.loop,
             calls: try #require(first.network),
             metrics: ProxyMetrics(in: MetricsRegistry()),
-            hears: { first.hears($0) }
+            isLive: { first.isLive($0) }
         )
         let outcome = try cluster.perform { [request] _ in
             await proxy.pass(request, of: ForwardedClient(node: 1, identity: Self.alice), to: 2)

@@ -51,9 +51,9 @@ import Testing
         let leader = try cluster.leader()
         try leader.produce(.of("first"))
         try cluster.settle()
-        let heir = try #require(cluster.followers(of: leader).first)
+        let successor = try #require(cluster.followers(of: leader).first)
         let lost = Self.loseRequests(cluster, 3)
-        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: heir)
+        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(outcome == .transferred)
         #expect(lost.value == 3)
         // Within the time Raft gives to one attempt.
@@ -67,10 +67,10 @@ import Testing
         let cluster = try PartitionCluster(seed: seed)
         let leader = try cluster.leader()
         try cluster.settle()
-        let heir = try #require(cluster.followers(of: leader).first)
+        let successor = try #require(cluster.followers(of: leader).first)
         // All that one attempt makes, and more.
         let lost = Self.loseRequests(cluster, 12)
-        let (id, to) = (cluster.partition, heir.id)
+        let (id, to) = (cluster.partition, successor.id)
         let box = Box<LeadershipTransfer>()
         let shard = try #require(leader.shard)
         Task(executorPreference: shard.loop) {
@@ -86,17 +86,17 @@ import Testing
         #expect(box.value == .transferred)
         #expect(lost.value == 12)
         #expect(taken > 0)
-        #expect(try cluster.leader() === heir)
-        #expect(heir.logEnd == Int64(taken))
+        #expect(try cluster.leader() === successor)
+        #expect(successor.logEnd == Int64(taken))
     }
 
     @Test func `a target that never takes over is given up`() throws {
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
-        let heir = try #require(cluster.followers(of: leader).first)
+        let successor = try #require(cluster.followers(of: leader).first)
         _ = Self.loseRequests(cluster, .max)
-        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: heir)
+        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(Self.isRefusal(outcome, with: "does not take over"), "\(outcome)")
         #expect(milliseconds < 4_000)
         #expect(try leader.produce(.of("it goes on")).error == .none)
@@ -106,9 +106,9 @@ import Testing
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
-        let heir = try #require(cluster.followers(of: leader).first)
-        cluster.wire.isolate(heir.replicaID, from: cluster.ids)
-        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: heir)
+        let successor = try #require(cluster.followers(of: leader).first)
+        cluster.wire.isolate(successor.replicaID, from: cluster.ids)
+        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(Self.isRefusal(outcome, with: "is unreachable"), "\(outcome)")
         #expect(milliseconds < 1_000)
         #expect(try leader.produce(.of("it goes on")).error == .none)
@@ -118,13 +118,13 @@ import Testing
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         try cluster.settle()
-        let heir = try #require(cluster.followers(of: leader).first)
-        cluster.wire.passes = { [to = heir.replicaID] message in
+        let successor = try #require(cluster.followers(of: leader).first)
+        cluster.wire.passes = { [to = successor.replicaID] message in
             guard case .append = message.message.body else { return true }
             return message.message.to != to
         }
         try leader.produce(.of("missed"))
-        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: heir)
+        let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: successor)
         #expect(Self.isRefusal(outcome, with: "it lacks"), "\(outcome)")
         #expect(milliseconds < 2_500)
         #expect(try leader.produce(.of("it goes on")).error == .none)

@@ -108,11 +108,11 @@ import Testing
     }
 
     @Test func `in a known cluster only an initial voter that comes late begins as one`() {
-        #expect(table(MemberList()).mayFound(agreeing: [2]))
-        #expect(table(list(5, [2, 4])).mayFound(agreeing: [2, 3]))
-        #expect(!table(list(5, [4])).mayFound(agreeing: [2, 3]))
-        #expect(!table(list(5, [1, 2])).mayFound(agreeing: [2, 3]))
-        #expect(!table(list(5, [2], removed: [1])).mayFound(agreeing: [2, 3]))
+        #expect(table(MemberList()).mayFormCluster(agreeing: [2]))
+        #expect(table(list(5, [2, 4])).mayFormCluster(agreeing: [2, 3]))
+        #expect(!table(list(5, [4])).mayFormCluster(agreeing: [2, 3]))
+        #expect(!table(list(5, [1, 2])).mayFormCluster(agreeing: [2, 3]))
+        #expect(!table(list(5, [2], removed: [1])).mayFormCluster(agreeing: [2, 3]))
     }
 
     @Test func `a joining node dials a member once it has asked it`() {

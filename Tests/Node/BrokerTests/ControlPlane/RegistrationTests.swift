@@ -192,9 +192,9 @@ import Testing
         let admin = try #require(cluster.machine(1).node).admin
         let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
         let others = [1, 2, 3].filter { $0 != leader }
-        let (lost, heir) = (others[0], others[1])
-        try cluster.createTopic("t", on: [[lost, heir, leader]])
-        let led = { cluster.machine(heir).partition("t")?.leadership.leader }
+        let (lost, successor) = (others[0], others[1])
+        try cluster.createTopic("t", on: [[lost, successor, leader]])
+        let led = { cluster.machine(successor).partition("t")?.leadership.leader }
         try cluster.eventually("it leads") { led() == lost }
         cluster.simulation.network.partition("node\(lost)", "node\(leader)")
         try cluster.eventually("another leads", seconds: 30) { led() != lost }

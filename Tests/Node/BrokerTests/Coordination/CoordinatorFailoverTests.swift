@@ -167,8 +167,8 @@ import Testing
         #expect(try Self.commit(leader, member, generation, offset: 41) == 0)
         try follower.start()
         try cluster.settle()
-        let (id, heir) = (cluster.partition, follower.replicaID)
-        try leader.on { try await $0.partition(id)?.replica.transferLeadership(to: heir) }
+        let (id, successor) = (cluster.partition, follower.replicaID)
+        try leader.on { try await $0.partition(id)?.replica.transferLeadership(to: successor) }
         cluster.run(10_000) { follower.epoch != nil }
         #expect(try Self.committed(follower) == 41)
     }
@@ -267,9 +267,9 @@ import Testing
         // The other follower goes, so that nobody else can take over.
         let other = try #require(cluster.followers(of: leader).first { $0 !== late })
         let id = Self.offsets
-        let heir = late.replicaID
+        let successor = late.replicaID
         try leader.on { shard in
-            try await shard.partition(id)?.replica.transferLeadership(to: heir)
+            try await shard.partition(id)?.replica.transferLeadership(to: successor)
         }
         cluster.run(10_000) { late.epoch != nil }
         #expect(other.epoch == nil)

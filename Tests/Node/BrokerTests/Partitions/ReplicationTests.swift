@@ -138,8 +138,8 @@ import Testing
         #expect(try leader.content() == next.content())
         #expect(leader.logEnd == 2)
         let id = cluster.partition
-        let heir = leader.replicaID
-        try next.on { try await $0.partition(id)?.replica.transferLeadership(to: heir) }
+        let successor = leader.replicaID
+        try next.on { try await $0.partition(id)?.replica.transferLeadership(to: successor) }
         cluster.run(10_000) { leader.epoch != nil }
         #expect(try leader.produce(.of("2", producer: 5, sequence: 2)).baseOffset == 2)
     }
@@ -148,9 +148,9 @@ import Testing
         let cluster = try PartitionCluster()
         let leader = try cluster.leader()
         #expect(try leader.produce(.of("0", producer: 5, sequence: 0)).error == .none)
-        let heir = try #require(cluster.followers(of: leader).first)
-        cluster.wire.passes = { [to = heir.replicaID] message in message.message.to != to }
-        let (id, target) = (cluster.partition, heir.replicaID)
+        let successor = try #require(cluster.followers(of: leader).first)
+        cluster.wire.passes = { [to = successor.replicaID] message in message.message.to != to }
+        let (id, target) = (cluster.partition, successor.replicaID)
         try leader.on { try await $0.partition(id)?.replica.transferLeadership(to: target) }
         for sequence in 1...3 as ClosedRange<Int32> {
             let response = try leader.produce(.of("x", producer: 5, sequence: sequence))

@@ -98,8 +98,8 @@ final class Chaos: @unchecked Sendable {
             cluster.wire.maxDelay = .microseconds(Int64(50 + generator.below(20_000)))
         case 9: if node.isOn { try node.compact() }
         case 10:
-            let heir = cluster.nodes[generator.below(cluster.nodes.count)]
-            try cluster.readyLeader()?.on { try? $0?.transferLeadership(to: heir.id) }
+            let successor = cluster.nodes[generator.below(cluster.nodes.count)]
+            try cluster.readyLeader()?.on { try? $0?.transferLeadership(to: successor.id) }
         default:
             if generator.chance(1, in: 3) {
                 node.disk.failure = { operation, _ in operation == .sync ? .inputOutput : nil }
@@ -132,7 +132,8 @@ final class Chaos: @unchecked Sendable {
         }
         // What failed before may still be on its way to those whom it ends.
         cluster.run(1_000)
-        for node in cluster.nodes where !node.isOn || node.isSilenced || !node.failures.isEmpty {
+        for node in cluster.nodes
+        where !node.isOn || node.hasStoppedHeartbeats || !node.failures.isEmpty {
             for failure in node.failures.values {
                 if case RaftError.logConflict = failure {
                     errors.append("\(node.id): \(failure)")
@@ -152,7 +153,7 @@ final class Chaos: @unchecked Sendable {
         cluster.nodes.map { node in
             let info = node.replica()?.info
             return "\(node.id): \(String(describing: info)) failed \(node.failures) "
-                + "silenced \(node.isSilenced) peers \(node.managers.map(\.peers)) "
+                + "silenced \(node.hasStoppedHeartbeats) peers \(node.managers.map(\.peers)) "
                 + "\(String(describing: node.replica()?.status.peers)) wal \(String(describing: node.wal?.state))"
         }.joined(separator: "\n")
     }

@@ -181,7 +181,7 @@ final class SimulatedNode: @unchecked Sendable {
     private(set) var failures: [UInt64: any Error] = [:]
     /// Groups whose log turned out to have lost its end, in this incarnation.
     private(set) var lostEnds: Set<UInt64> = []
-    private(set) var isSilenced = false
+    private(set) var hasStoppedHeartbeats = false
 
     init(_ id: ReplicaID, loops: Int, in cluster: Cluster) {
         self.id = id
@@ -215,7 +215,7 @@ final class SimulatedNode: @unchecked Sendable {
         self.platform = platform
         (managers, machines, failures, recovered) = ([], [:], [:], [:])
         lostEnds = []
-        isSilenced = false
+        hasStoppedHeartbeats = false
         let transport = WireEnd(cluster.wire, from: id)
         wal = try open(platform)
         let limits = SnapshotLimits(cluster.config)
@@ -268,7 +268,7 @@ final class SimulatedNode: @unchecked Sendable {
             snapshotLimits: limits
         )
         manager.onLogPoisoned = { [unowned self] error in
-            isSilenced = true
+            hasStoppedHeartbeats = true
             dispatcher?.logIsPoisoned(error)
         }
         return manager

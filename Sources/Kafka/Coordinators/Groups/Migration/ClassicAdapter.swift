@@ -121,7 +121,7 @@ struct ClassicAdapter {
         (response.protocolType, response.protocolName) = (ConsumerProtocol.type, chosen.name)
         response.assignment = ConsumerProtocol.assignment(
             of: assignment.assigned.keys,
-            responder: chosen.metadata,
+            matching: chosen.metadata,
             in: draft.image
         )
         effects.replies.append((caller.token, .sync(response)))

@@ -180,7 +180,7 @@ struct GroupMigration {
                 subscription.classicProtocols.first { $0.name == name }?.metadata ?? ByteSlice()
             entry.assignment = ConsumerProtocol.assignment(
                 of: group.assignment(of: id).assigned.keys,
-                responder: entry.subscription,
+                matching: entry.subscription,
                 in: image
             )
             return entry

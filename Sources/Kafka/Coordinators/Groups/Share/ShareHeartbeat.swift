@@ -41,7 +41,7 @@ struct ShareHeartbeat {
             }
             var response = ShareGroupHeartbeatResponse()
             (response.memberId, response.memberEpoch) = (member, request.memberEpoch)
-            commit(group.removal(of: [member]), responder: response, now: now, &effects)
+            commit(group.removal(of: [member]), respondingWith: response, now: now, &effects)
         } catch {
             reply(.init(error.code, error.message), &effects)
         }
@@ -53,7 +53,7 @@ struct ShareHeartbeat {
 
     private func commit(
         _ changes: [ShareChange],
-        responder response: ShareGroupHeartbeatResponse,
+        respondingWith response: ShareGroupHeartbeatResponse,
         now: Int64,
         _ effects: inout GroupEffects
     ) {
@@ -184,7 +184,7 @@ struct ShareHeartbeat {
         } catch {
             return reply(.init(error.code, error.message), &effects)
         }
-        commit(changes, responder: response(new, interval: interval), now: now, &effects)
+        commit(changes, respondingWith: response(new, interval: interval), now: now, &effects)
     }
 
     /// The part of an outdated target that is still subscribed to and started.

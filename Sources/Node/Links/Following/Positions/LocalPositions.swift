@@ -63,7 +63,7 @@ struct LocalCoordinators: Sendable {
                 shards: found.unread.sorted(),
                 isExact: isExact
             )
-            let nodes = cluster.nodeIDs.filter(cluster.hears)
+            let nodes = cluster.nodeIDs.filter(cluster.isLive)
             for case let response? in await cluster.loop.concurrently(
                 nodes,
                 { await ask($0, query) }

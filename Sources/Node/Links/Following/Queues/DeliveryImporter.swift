@@ -53,7 +53,7 @@ struct DeliveryImporter: NodeCallHandler {
             for id in ids { all.shareGroups[id] = ShareGroupUse() }
             return all
         }
-        let found = await cluster.loop.concurrently(cluster.nodeIDs.filter(cluster.hears)) {
+        let found = await cluster.loop.concurrently(cluster.nodeIDs.filter(cluster.isLive)) {
             node -> ShareGroupUses? in
             let own = ids.filter { groups.coordinator(of: $0) == node }
             guard node != cluster.nodeID else { return await usesHere(of: own) }

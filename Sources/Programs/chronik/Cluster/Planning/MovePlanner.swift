@@ -130,9 +130,10 @@ struct MovePlanner {
     /// A replica that can go to a rack with fewer of the partition's replicas, and its successor.
     private func rackImprovement(of partition: Int, _ loads: NodeLoads) -> (Int32, Int32)? {
         let mates = { rackMates(of: $0, in: partition, without: $0) }
-        let evicted = partitions[partition].replicas.filter(targets.contains)
+        let candidate = partitions[partition].replicas.filter(targets.contains)
             .max { (mates($0), loads.count(on: $0)) < (mates($1), loads.count(on: $1)) }
-        guard let old = evicted, mates(old) > 0, let new = successor(of: old, in: partition, loads),
+        guard let old = candidate, mates(old) > 0,
+            let new = successor(of: old, in: partition, loads),
             rackMates(of: new, in: partition, without: old) < mates(old)
         else { return nil }
         return (old, new)
