@@ -20,7 +20,7 @@ import Testing
             let node: Int32
             let request: ProduceRequest
             let timeout: Int64
-            let reply: UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
+            let response: UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
         }
 
         var waiting: [Asked] = []
@@ -36,9 +36,9 @@ import Testing
                 let request = try? ForwardedProduce.decodeRequest(bytes)
             else { throw .refused }
             order.append("\(node):\(request.topicData[0].name)")
-            let result = await withUnsafeContinuation { reply in
+            let result = await withUnsafeContinuation { response in
                 waiting.append(
-                    Asked(node: node, request: request, timeout: nanoseconds, response: reply)
+                    Asked(node: node, request: request, timeout: nanoseconds, response: response)
                 )
             }
             return try result.get()
