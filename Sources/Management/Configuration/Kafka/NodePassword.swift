@@ -21,7 +21,7 @@ struct NodePassword {
 
     enum Verdict {
         case used(Login)
-        /// With the reason.
+        /// The password cannot be used, for this reason.
         case refused(String)
     }
 
@@ -31,7 +31,7 @@ struct NodePassword {
         "placeholder", "controller", "password", "changeit", "changeme", "bitnami", "secret",
         "broker", "admin", "inter", "kafka", "user",
     ]
-    /// The fewest characters besides such words; Bitnami's chart generates ten.
+    /// The minimum number of characters besides such words; Bitnami's chart generates ten.
     private static let leastLength = 8
     private static let advisedLength = 16
 

@@ -8,9 +8,9 @@ import RaftTransport
 import Synchronization
 import TLS
 
-/// gRPC for everything, between the nodes as well.
+/// Uses gRPC for everything, including the traffic between the nodes.
 ///
-/// In the clear the node accepts connections and hands them over; TLS is gRPC's own, which then
+/// Without TLS the node accepts connections and hands them over; with TLS, gRPC terminates it and
 /// listens itself.
 final class GRPCWire: ClusterWire {
     private struct Running {
@@ -60,7 +60,7 @@ final class GRPCWire: ClusterWire {
 
     func setPeers(_ addresses: [ReplicaID: SocketAddress]) { streams.setPeers(addresses) }
 
-    // Of two processes under one id the later counts; see `NodeIncarnations`.
+    // Of two processes with one id the later wins; see `NodeIncarnations`.
     func setDirectories(_ directories: [ReplicaID: String]) {}
 
     func start(_ node: ClusterNode, delegate: any RaftTransportDelegate) throws {
