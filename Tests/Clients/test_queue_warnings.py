@@ -192,7 +192,7 @@ def test_an_expired_job_is_never_copied_without_read(site, tmp_path):  # noqa: F
     configure(ops, f"{TARGET}=dlq.jobs", "share.retention.extension.ms=0")
     start_in(root, "jobs")
     root.run("produce", "jobs", input="first\n")
-    wait_for(root, "dead_letters", "those of expired jobs need Read")
+    wait_for(root, "dead_letters", "dead letters of expired jobs need Read")
     assert letters(node) == []
     configure(root, f"{TARGET}=dlq.jobs")
     eventually(lambda: letters(node) == ["first"], "the letter is written", SECONDS)
@@ -206,7 +206,7 @@ def test_a_link_does_not_vouch_for_the_dead_letter_topic_that_it_copies(site):  
     west.chronik.run("config", "set", "--cluster", f"{REQUIRE_READ}=true")
     link = ["--from", east.broker.address, "--credentials", "east"]
     west.chronik.run("link", "create", "standby", *link)
-    wait_for(west.chronik, WITHOUT_READ, "it is not known whether")
+    wait_for(west.chronik, WITHOUT_READ, "the dead letters is unknown")
     difference = f"group-config:workers/{REQUIRE_READ}"
     eventually(lambda: difference in west.differences(), "the link names the group", SECONDS)
     configure(west.chronik, f"{TARGET}=dlq.jobs")

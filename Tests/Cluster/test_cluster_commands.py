@@ -177,7 +177,7 @@ def test_a_cancelled_move_is_not_reported_as_done(shared, admin, topic):
     watcher = start(shared, "cluster moves --watch")
     assert watcher.stdout.readline().startswith("TOPIC")
     assert ask(shared, "cluster reassign --cancel --yes") == {"cancelled": 1}
-    assert watcher.communicate(timeout=SECONDS)[0].endswith("No move is under way.\n")
+    assert watcher.communicate(timeout=SECONDS)[0].endswith("No move is in progress.\n")
     _, said = process.communicate(timeout=SECONDS)
     assert process.returncode == 1 and "was cancelled or changed" in said
     assert replicas(shared, topic) == [[1]]

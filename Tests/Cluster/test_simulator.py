@@ -28,7 +28,7 @@ def test_a_seed_is_the_same_run_in_every_process():
 
 
 def test_a_long_run_is_the_same_twice_and_has_faults_more_than_once():
-    pattern = r"(\d+) times of trouble; (\d+) requests answered.* trace ([0-9a-f]+)"
+    pattern = r"(\d+) fault episodes; (\d+) responses.* trace ([0-9a-f]+)"
     first, second = (
         re.search(pattern, simulate("--seed", "15", "--seconds", "240"), re.DOTALL).groups()
         for _ in range(2)

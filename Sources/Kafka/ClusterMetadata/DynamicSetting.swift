@@ -42,7 +42,7 @@ package enum DynamicSetting: String, CaseIterable, Sendable {
         guard !(limits ?? [:]).values.contains(where: { $0 > 0 }) else { return }
         throw .init(
             .invalidRequest,
-            "max.connections.per.ip is 0, so no client could connect; name those that may in"
+            "max.connections.per.ip is 0, so no client could connect; list the allowed addresses in"
                 + " max.connections.per.ip.overrides, in the same request"
         )
     }

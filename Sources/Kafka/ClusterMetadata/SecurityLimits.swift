@@ -27,7 +27,10 @@ extension SecurityRecord {
         // Such a mark names no user; it records that a change was made.
         case .bootstrapMark(let name, false) where name.hasPrefix(":"): return
         case .bootstrapMark:
-            throw .init(.invalidRequest, "only bootstrap.user.file makes a bootstrap user")
+            throw .init(
+                .invalidRequest,
+                "a bootstrap user can be created only by bootstrap.user.file"
+            )
         case .acl(let binding): try Self.check(binding)
         case .quota(let entity, let key, _?) where !key.applies(to: entity):
             throw .init(

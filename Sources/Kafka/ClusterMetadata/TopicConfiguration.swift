@@ -291,7 +291,7 @@ extension ConfigurationKey {
             .int(1...Int64(Int32.max)),
             "1",
             broker: minInSyncReplicas,
-            "Replicas that must have a batch before acks=all is answered; a majority always must."
+            "Replicas that must have a batch before acks=all is acknowledged; a majority is always required."
         ),
         .init(
             "preallocate",

@@ -215,7 +215,7 @@ extension RegistrySettings {
             throw RegistryError(
                 .referenced,
                 "Schemas refer to '\(scope)', and clients would follow the alias to other schemas; "
-                    + "delete those that refer to it permanently first."
+                    + "permanently delete the referring schemas first."
             )
         }
     }

@@ -166,7 +166,9 @@ struct SchemaDraft {
                 of: entity
             )
             guard additions.count + removals.count <= maxTagChanges else {
-                throw ShapeError("a request changes those of at most \(maxTagChanges) entities")
+                throw ShapeError(
+                    "a request may change the tags of at most \(maxTagChanges) entities"
+                )
             }
             return additions.map(TagChange.add) + removals.map(TagChange.remove)
         } catch {

@@ -79,7 +79,7 @@ extension LeadershipTransfer {
             return .error(409, "node \(node) has no replica of \(name); expected one of \(nodes)")
         case .leaderless: return .error(503, "\(name) has no leader that could hand over")
         case .targetUnavailable(let reason): return .error(409, reason)
-        case .busy: return .error(409, "another change of \(name) is under way")
+        case .busy: return .error(409, "another change of \(name) is in progress")
         case .timedOut: return .error(504, "node \(node) did not take over in time")
         case .failed(let reason): return .error(500, reason)
         }

@@ -58,7 +58,7 @@ final class Deadlines: Sendable {
             return due
         }
         for exchange in expired {
-            exchange.settle { .error(503, "the node did not answer in time") }
+            exchange.settle { .error(503, "the node did not respond in time") }
         }
     }
 }

@@ -9,7 +9,7 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
     package let errors: [String]
 
     package init(_ errors: [String]) {
-        precondition(!errors.isEmpty, "an error without a problem")
+        precondition(!errors.isEmpty, "a configuration error needs at least one message")
         // Errors quote the user's input, which may hold line breaks.
         self.errors = errors.map(Logger.escapingControls)
     }

@@ -92,7 +92,7 @@ extension ServerConfiguration {
         }
         let override = "name the listener in schema.registry.login.listeners"
         guard Self.isWildcard(listener.address.host) || listener.address.host == address.host else {
-            return "\(address) may be reached from further away than \(listener.address); "
+            return "\(address) may be reachable from more networks than \(listener.address); "
                 + "to accept that, \(override)"
         }
         guard listener.securityProtocol.usesTLS, adminTLSOptions.tls == nil else { return nil }

@@ -55,7 +55,7 @@ package enum ServerSettings {
                 optional: \.listenerOptions.advertised,
                 .listeners,
                 aliases: ["advertised.listeners"],
-                "Addresses clients are told to connect to; else the listener's own, or the machine's name when that is all interfaces. Port 0 stands for the port that is listened on."
+                "Addresses advertised to clients; by default the listener's own, or the machine's name when that is all interfaces. Port 0 stands for the port that is listened on."
             ),
             Setting(
                 "listener.security.protocol.map",
@@ -75,7 +75,7 @@ package enum ServerSettings {
                 \.nodeID,
                 .count(0...Int(Int32.max)),
                 aliases: ["broker.id", "node_id", "cluster.node_id"],
-                "Number of this node, kept for the life of the data directory."
+                "Number of this node; it cannot change once the data directory exists."
             ),
             Setting(
                 "broker.rack",

@@ -180,7 +180,9 @@ package final class DirectoryInspection {
             registration.id != properties.nodeID
                 || ![.zero, properties.directoryID].contains(registration.directoryID)
         else { return [] }
-        return [Finding(.damage, propertiesPath, "its ids are not those that the node registered")]
+        return [
+            Finding(.damage, propertiesPath, "its ids differ from the ids that the node registered")
+        ]
     }
 
     // MARK: Partitions

@@ -61,7 +61,10 @@ final class LinkMetrics: Sendable {
             "chronik_link_followed_timestamp_seconds",
             "When topics and positions last followed the source; on the metadata leader."
         ) { $0.followedAt.map { Double($0) / 1_000 } }
-        gauge("chronik_link_problems", "What does not follow the source; on the metadata leader.") {
+        gauge(
+            "chronik_link_problems",
+            "Issues that keep a link from copying; on the metadata leader."
+        ) {
             $0.issues.map(Double.init)
         }
         registry.collected(

@@ -130,7 +130,7 @@ final class LinkRouter: @unchecked Sendable {
             mirror.lineage.sourceDiverged()
         }
         environment.log.error(
-            "a mirrored partition has failed, and keeps what it has copied",
+            "a mirrored partition has failed, and keeps its copied records",
             ["partition": "\(mirror.id)", "reason": failure.description]
         )
     }

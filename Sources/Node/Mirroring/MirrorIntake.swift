@@ -201,7 +201,7 @@ package struct MirrorIntake: Sendable {
         guard offset > Self.offsetLimit else { return }
         throw MirrorFailure(
             .unsupported,
-            "the source has offsets up to \(offset); a link copies those below \(Self.offsetLimit)"
+            "the source has offsets up to \(offset); a link copies only offsets below \(Self.offsetLimit)"
         )
     }
 

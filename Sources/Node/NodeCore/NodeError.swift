@@ -51,7 +51,7 @@ package enum NodeError: Error, CustomStringConvertible {
                 + " to add the machine as a new node, start it with an empty one and --join"
         case .idTaken(let id, let address):
             "node.id \(id) belongs to the member at \(address); choose another. If that member's disk"
-                + " is lost for good, replace it first: `chronik cluster replace \(id)`"
+                + " is permanently lost, replace it first: `chronik cluster replace \(id)`"
         case .joinRefused(let member, let reason): "\(member) does not let the node join: \(reason)"
         case .unreadableMetadata(let reason): reason
         case .forkedMetadata(let id):
@@ -74,7 +74,7 @@ package enum NodeError: Error, CustomStringConvertible {
             """
             node \(id) has no log of the metadata, but the cluster knows it with the data directory \
             \(directory): its votes and acknowledgements are gone. Start it with that directory; if that is \
-            lost for good, have another node replace it, and start this one again: \
+            permanently lost, have another node replace it, and start this one again: \
             `chronik cluster replace \(id)`
             """
         case .belongsToCluster(let path):

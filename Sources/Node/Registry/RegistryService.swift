@@ -305,7 +305,7 @@ package actor RegistryService: LoopActor {
         guard let ended = turn.take() else { return }
         precondition(
             writers.first === ended,
-            "a change was made out of turn, among \(writers.count)"
+            "a registry change ended out of order; \(writers.count) are queued"
         )
         writers.removeFirst()
         writers.first?.fire()

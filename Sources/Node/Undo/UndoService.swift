@@ -89,7 +89,10 @@ package struct UndoService: Sendable {
             return try await TopicPlanner(act: found, image: image, parts: parts).undo(as: name)
         case .group(let group):
             guard name == nil else {
-                throw .init(.invalidRequest, "a group's positions return under its own name")
+                throw .init(
+                    .invalidRequest,
+                    "a group's positions can be restored only under the same group id"
+                )
             }
             return try await planUndo(try await act(id, of: group, in: image), in: image)
         }
@@ -176,7 +179,7 @@ package struct UndoService: Sendable {
         guard plan.missing.isEmpty || acceptingMissing else {
             throw .init(
                 .policyViolation,
-                "nothing was changed, because the undo would be incomplete; accept what is missing"
+                "nothing was changed, because the undo would be incomplete; accept the missing data"
                     + " (--accept-missing): " + plan.missing.joined(separator: " ")
             )
         }

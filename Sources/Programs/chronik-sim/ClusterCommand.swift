@@ -58,8 +58,8 @@ enum ClusterCommand {
         ].filter { $0.0 > 0 }.map { "; \($0.0) \($0.1)" }.joined()
         return """
             faults \(outcome.faults.text): \(faultCounts.joined(separator: ", "))
-            \(seconds) s, \(outcome.steps) events, \(outcome.episodes) times of trouble; \
-            \(outcome.responseCount) requests answered, \(outcome.produced) records sent, \
+            \(seconds) s, \(outcome.steps) events, \(outcome.episodes) fault episodes; \
+            \(outcome.responseCount) responses, \(outcome.produced) records sent, \
             \(outcome.acknowledged) batches acknowledged, \(outcome.polled) records read, \
             \(outcome.commits) offsets and \(outcome.transactions) transactions committed, \
             \(outcome.topics) topics created, \(outcome.leaders) leaders\(security)\(workloads)
@@ -121,8 +121,8 @@ struct RunFigures {
         let rate = milliseconds / max(1, spentMilliseconds)
         return """
             \(Double(Int(hours * 100)) / 100) cluster-hours, \(rate) simulated seconds a second of \
-            one core; \(episodes) times of trouble with \(faultCounts) faults, \(leaders) leaders \
-            elected, \(responseCount) requests answered, \(acknowledged) batches acknowledged of \
+            one core; \(episodes) fault episodes with \(faultCounts) faults, \(leaders) leaders \
+            elected, \(responseCount) responses, \(acknowledged) batches acknowledged of \
             \(records) records
             """
     }

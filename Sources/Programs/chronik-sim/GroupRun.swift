@@ -49,7 +49,7 @@ enum GroupRun {
         return """
             \(outcome.replicas) voters, faults \(outcome.faults.text)
             \(outcome.events) events, \(outcome.elections) leaders, \(outcome.commits) commits, \
-            \(outcome.acknowledged) proposals and \(outcome.reads) reads answered
+            \(outcome.acknowledged) proposals and \(outcome.reads) reads completed
             \(outcome.crashes) crashes, \(outcome.snapshots) snapshots, \
             \(outcome.membershipChanges) changes of membership, \(outcome.repairs) repairs
             \(healed); trace \(trace)
@@ -97,7 +97,7 @@ struct Total {
         """
         \(runs) runs, \(events) events, \(perSecond) events a second of one core
         \(sum.elections) leaders, \(sum.commits) commits, \(sum.acknowledged) proposals and \
-        \(sum.reads) reads answered
+        \(sum.reads) reads completed
         \(sum.crashes) crashes, \(sum.snapshots) snapshots, \(sum.membershipChanges) changes of \
         membership, \(sum.repairs) repairs
         \(healed) healed, within at most \(longestHealing) election timeouts (seed \(slowestSeed))

@@ -41,7 +41,7 @@ package final class MemberClient: Sendable {
         do throws(ProtobufError) {
             return try MemberExchange(protobuf: bytes).payload
         } catch {
-            throw .malformed("the answer of the node called: \(error)")
+            throw .malformed("the response of the called node: \(error)")
         }
     }
 }

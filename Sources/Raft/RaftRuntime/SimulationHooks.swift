@@ -13,7 +13,7 @@ extension CoverageMark {
     package static let snapshotNotTaken = Self("snapshot-not-taken")
     package static let snapshotInstalled = Self("snapshot-installed")
     package static let snapshotNotWanted = Self("snapshot-not-wanted")
-    package static let snapshotWaitsForFreeSpace = Self("snapshot-waits-for-room")
+    package static let snapshotWaitsForFreeSpace = Self("snapshot-waits-for-free-space")
     package static let leadershipHandedOver = Self("leadership-handed-over")
 
     package static let raftRuntimeMarks: [Self] = [

@@ -83,7 +83,7 @@ public enum TrialViolation: Error, Equatable, Sendable, CustomStringConvertible 
     public var description: String {
         switch self {
         case .answersDiffer(let seed, let index):
-            "seed \(seed): entry \(index) had different answers"
+            "seed \(seed): entry \(index) had different results"
         case .lastAppliedIsWrong(let seed, let index, let found):
             "seed \(seed): after entry \(index), lastApplied is \(found)"
         case .statesDiffer(let seed, let index):

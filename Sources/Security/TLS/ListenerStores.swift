@@ -109,7 +109,7 @@ package final class ListenerStores: DynamicStores {
     private func check(_ value: String, of key: ListenerStoreKey) throws(StoreError) {
         guard configured[key.listener] != nil else {
             let names = configured.keys.sorted().joined(separator: ", ")
-            throw StoreError("the key names no listener with TLS; those are \(names)")
+            throw StoreError("the key names no listener with TLS; the TLS listeners are \(names)")
         }
         let limit = key.key.isHidden ? KeyStore.maxBytes : 4_096
         guard value.utf8.count <= limit, !value.utf8.contains(0) else {

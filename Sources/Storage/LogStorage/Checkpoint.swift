@@ -121,7 +121,7 @@ package struct Checkpoint: Sendable, Equatable {
                 path: path,
                 failure:
                     "the checkpoint has version \(version): a later version of this program wrote it;"
-                    + " start that one, nothing is damaged",
+                    + " start that version, nothing is damaged",
                 isLaterVersion: true
             )
         } catch let error as MalformedBytes {

@@ -157,7 +157,7 @@ package struct PartitionSurvey {
             DamagedRange(
                 bytes: last.size..<last.size,
                 offsets: last.nextOffset..<last.nextOffset,
-                reason: "what follows offset \(last.nextOffset - 1) cannot be read"
+                reason: "the records after offset \(last.nextOffset - 1) cannot be read"
             )
         )
     }

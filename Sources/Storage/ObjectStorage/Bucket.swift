@@ -79,7 +79,11 @@ package final class Bucket: Sendable {
             _ = try await store.get(key, end > 0 ? .range(end - 1..<end) : .whole(limit: 0))
         } catch {
             guard error.reason == .notFound || error.reason == .damaged else { throw error }
-            let lost = store.error(.unavailable, key, "the store lacks what it has just accepted")
+            let lost = store.error(
+                .unavailable,
+                key,
+                "the store does not return an object that it has just accepted"
+            )
             ownership.record(lost)
             throw lost
         }

@@ -172,6 +172,10 @@ extension ObjectSource {
             guard entries.count <= limit else { break }
             if token == nil { return entries.sorted { $0.key < $1.key } }
         }
-        throw error(.damaged, prefix, "more than \(limit) objects; remove those of other programs")
+        throw error(
+            .damaged,
+            prefix,
+            "more than \(limit) objects; remove the objects of other programs"
+        )
     }
 }

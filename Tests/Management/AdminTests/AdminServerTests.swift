@@ -84,7 +84,7 @@ import Testing
         view.stall()
         let response = try await get("/admin/cluster/members", with: server)
         #expect(response.hasPrefix("HTTP/1.1 503 "))
-        #expect(response.contains("the node did not answer in time"))
+        #expect(response.contains("the node did not respond in time"))
         view.release()
         #expect(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
     }

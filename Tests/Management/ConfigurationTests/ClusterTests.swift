@@ -341,8 +341,8 @@ private let threeNodes = """
         )
         #expect(
             errors("cluster", "--node-id=1", "--raft-addr=a:1", basic) == [
-                "listen.addr is 127.0.0.1:9092, which clients on other machines are told to connect "
-                    + "to; expected an address that they reach this machine by, as --listen-addr "
+                "listen.addr is 127.0.0.1:9092, which is advertised to clients on other machines; "
+                    + "expected an address that they reach this machine by, as --listen-addr "
                     + "0.0.0.0:9092"
             ]
         )

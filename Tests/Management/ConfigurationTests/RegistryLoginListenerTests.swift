@@ -44,7 +44,7 @@ import Testing
         #expect(
             parsed.server.registryLoginListeners == (lends ? ["TOKENS", "CLEAR", "CERTS"] : [])
         )
-        #expect(parsed.warnings.count { $0.contains("from further away") } == (lends ? 0 : 3))
+        #expect(parsed.warnings.count { $0.contains("from more networks") } == (lends ? 0 : 3))
     }
 
     @Test func `have no TLS that it lacks`() throws {

@@ -192,7 +192,7 @@ package enum BrokerManager {
                 throw .init(
                     .invalidRequest,
                     "without node \(id), no majority of the nodes \(voters.map(\.id)) is up; start"
-                        + " or remove those that are down first"
+                        + " or remove the nodes that are down first"
                 )
             }
         }
@@ -264,7 +264,7 @@ extension MetadataImage {
         throw .init(
             .invalidRequest,
             live > 0
-                ? "node \(id) has replicas of \(live) partitions; reassign those first"
+                ? "node \(id) has replicas of \(live) partitions; reassign these partitions first"
                 : "node \(id) has \(replicas) replicas that are kept for undo; they move while it"
                     + " drains, or go with `chronik undo purge`"
         )

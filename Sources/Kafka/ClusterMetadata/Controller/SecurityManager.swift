@@ -75,7 +75,7 @@ enum SecurityManager {
         for record in change {
             try record.validate()
             if case .bootstrapMark(let name, _) = record, image.users.wasBootstrapped(name) {
-                throw .init(.invalidRequest, "this change is made only once")
+                throw .init(.invalidRequest, "this bootstrap change has already been applied")
             }
             if case .quota(_, let key, _) = record { try key.require(image.featureLevel) }
             if case .removeCredential(let user, let mechanism) = record, !isRetry,

@@ -95,7 +95,7 @@ package enum TopicManager {
                 }
         )
         guard let made = fork.image.topic(topic.name) else {
-            preconditionFailure("the records of '\(topic.name)' do not make it")
+            preconditionFailure("the metadata records of '\(topic.name)' do not create the topic")
         }
         if !validateOnly { draft.merge(fork) }
         return made

@@ -183,7 +183,7 @@ extension MetadataImage {
         }
         guard let name else {
             guard act.kind == .topicDeletion else { return }
-            throw .init(.invalidRequest, "a deleted topic needs a name to return under")
+            throw .init(.invalidRequest, "restoring a deleted topic needs a topic name")
         }
         guard act.keptTopicID.flatMap({ storedTopic($0) }) != nil else {
             throw .init(

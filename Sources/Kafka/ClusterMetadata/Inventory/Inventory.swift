@@ -67,7 +67,7 @@ extension StateKind {
                 retention: .named("the records are deleted"),
                 undo: .carried,
                 restore: .partly(
-                    "later records are lost, and those of topics that are not tiered"
+                    "later records are lost, as are all records of topics that are not tiered"
                 ),
                 recovery: Self.sinceSurvivors,
                 mirroring: .carried,

@@ -257,7 +257,7 @@ struct ClusterResolution {
             let reported = advertised[0]
             let key = configuration.advertisedAddress == nil ? "listen.addr" : "advertised.addr"
             errors.append(
-                "\(key) is \(reported), which clients on other machines are told to connect to; expected "
+                "\(key) is \(reported), which is advertised to clients on other machines; expected "
                     + "an address that they reach this machine by, as --listen-addr 0.0.0.0:9092"
             )
         }

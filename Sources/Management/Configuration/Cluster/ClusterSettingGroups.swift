@@ -147,7 +147,7 @@ extension ServerSettings {
                 "min.insync.replicas",
                 optional: \.cluster.minInSyncReplicas,
                 .count(1...64),
-                "Replicas that must have a batch before acks=all is answered; a majority always must."
+                "Replicas that must have a batch before acks=all is acknowledged; a majority is always required."
             ),
         ]
     )

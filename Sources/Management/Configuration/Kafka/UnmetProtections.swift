@@ -44,7 +44,7 @@ struct UnmetProtections {
         switch key {
         case "transaction.state.log.min.isr":
             guard let asked = Int(value), asked > transactionReplicas / 2 + 1 else { return nil }
-            return "asks for more than a majority of the replicas, which is what commits a "
+            return "asks for more than a majority of the replicas, but a majority commits a "
                 + "transaction's state; lower it, or raise transaction.state.log.replication.factor"
         case "log.cleaner.enable" where value == "false":
             return

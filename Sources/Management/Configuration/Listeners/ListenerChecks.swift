@@ -38,7 +38,7 @@ struct ListenerChecks {
         }
         if options.maxConnectionsPerAddress == 0, options.addressLimits == nil {
             found.append(
-                "max.connections.per.ip is 0, so no client could connect; name those that may in "
+                "max.connections.per.ip is 0, so no client could connect; list the allowed addresses in "
                     + "max.connections.per.ip.overrides"
             )
         }
@@ -70,10 +70,10 @@ struct ListenerChecks {
             let address = options.advertised(for: item)
             found.append(
                 names.count == 1
-                    ? "clients are told to connect to \(address), the machine's own name; set "
-                        + "advertised.addr if they cannot resolve it"
-                    : "clients of \(item.effectiveName) are told to connect to \(address), the "
-                        + "machine's own name; set advertised.listeners if they cannot resolve it"
+                    ? "the advertised address is \(address), the machine's own name; set "
+                        + "advertised.addr if clients cannot resolve it"
+                    : "listener \(item.effectiveName) advertises \(address), the "
+                        + "machine's own name; set advertised.listeners if clients cannot resolve it"
             )
         }
         return found

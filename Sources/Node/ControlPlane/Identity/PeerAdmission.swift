@@ -198,7 +198,8 @@ extension DirectoryStamp.Objection {
         case .otherCluster:
             "\(subject) is of another cluster with the same name; check both nodes' volumes"
         case .unknownDirectory: "\(subject) is not known in the cluster; check that node's volume"
-        case .replaced(let successor): "\(subject) was replaced by \(successor); mount that one"
+        case .replaced(let successor):
+            "\(subject) was replaced by \(successor); mount the replacement"
         case .rolledBack(let seen):
             "\(subject) lacks its generation \(seen.generation), as an old copy would"
         }

@@ -411,7 +411,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             }
             let failure = MetadataError(
                 .requestTimedOut,
-                "node \(leader), which leads the metadata, did not answer: \(error)"
+                "node \(leader), which leads the metadata, did not respond: \(error)"
             )
             switch error {
             case .timedOut, .unreachable: return .unknown(failure)

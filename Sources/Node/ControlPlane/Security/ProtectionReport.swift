@@ -69,7 +69,7 @@ struct ProtectionReport {
             ? "allow.everyone.if.no.acl.found" : "super.users"
         return [
             Self.unequal(
-                "this node's \(key) differs from the cluster's, and it allows only what both do;"
+                "this node's \(key) differs from the cluster's, so the node applies the stricter of the two;"
                     + " give every node the same value"
             )
         ]
@@ -81,7 +81,7 @@ struct ProtectionReport {
         }
         return [
             "the cluster has ACLs, and this node does not enforce them; set authorization.enable to"
-                + " true, or to false if that is meant"
+                + " true, or to false if that is intended"
         ]
     }
 

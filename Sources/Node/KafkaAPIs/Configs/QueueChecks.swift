@@ -60,7 +60,7 @@ struct QueueChecks: Sendable {
             .topicAuthorizationFailed,
             "not authorized: while \(DeadLetterKeys.requireReadName) is true, naming a dead-letter"
                 + " topic or turning copies on needs Read on all topics of the group\(example);"
-                + " get that right, or let a principal who has it make the change"
+                + " grant Read, or make the change as a principal that has it"
         )
     }
 

@@ -125,7 +125,7 @@ struct ShareFetchHandler: CallbackHandler {
         guard !request.isRenewAck || limits.allSatisfy({ $0 == 0 }) else {
             throw ShareError(
                 .invalidRequest,
-                "a renewal fetches nothing: its limits and its wait must be 0"
+                "a request that renews locks cannot fetch: its limits and its wait must be 0"
             )
         }
     }

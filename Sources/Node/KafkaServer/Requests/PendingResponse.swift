@@ -68,7 +68,9 @@ package final class PendingResponse: @unchecked Sendable {
     private static let partitionHeaderBytes = 48
 
     package func end(_ outcome: RequestOutcome) {
-        guard let owner = owner.take() else { preconditionFailure("a request is answered twice") }
+        guard let owner = owner.take() else {
+            preconditionFailure("a request gets a second response")
+        }
         self.outcome = outcome
         owner.ended(self)
     }

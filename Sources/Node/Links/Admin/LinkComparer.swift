@@ -100,7 +100,7 @@ struct LinkComparer {
             Difference.wholeKind,
             .loses,
             .failover,
-            "\(cause)what has changed on the source \(since) is not known",
+            "\(cause)the changes on the source \(since) are not known",
             remedy: error == nil ? "" : "until it responds, the topics can only fail over"
         )
         let here =

@@ -30,7 +30,9 @@ struct LinkStatus {
         if case .restricted(let mayDescribe) = audience {
             shown = topics.filter { mayDescribe($0.topic.name) }
             if !issues.isEmpty {
-                issues = ["the link has problems; they need Describe on every topic and group"]
+                issues = [
+                    "the link has issues; listing them needs Describe on every topic and group"
+                ]
             }
         }
         let fetched = shown.filter(\.isFetched).flatMap(\.partitions)

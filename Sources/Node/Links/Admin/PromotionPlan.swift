@@ -25,7 +25,7 @@ struct PromotionPlan {
         "check that the source was not written to meanwhile",
     ]
     private static let forcedSteps = [
-        "stop copying; what is not here yet stays on the source alone",
+        "stop copying; records that are not copied yet stay only on the source",
         "abort the open transactions",
         "move positions beyond the end of a partition to that end",
     ]

@@ -71,7 +71,7 @@ struct Rejoin: Sendable {
                 ? "the registry's topic is never moved aside, so save the schemas that only this "
                     + "cluster has, delete the topic here, and register nothing here until the link "
                     + "has copied it anew"
-                : "it is tiered, so save what you need of it, and delete it here"
+                : "it is tiered, so save the records that you need, and delete it here"
             try await context.fail(old, because: "\(reason); \(remedy)")
             return []
         }

@@ -39,7 +39,7 @@ package struct BucketMonitor: Sendable {
             guard standing.isProvisional,
                 try await predecessors.isUnresponsive(in: bucket, standing)
             else { return }
-            try await Self.takeOver(bucket, conditions, because: "earlier clusters are silent")
+            try await Self.takeOver(bucket, conditions, because: "earlier clusters are inactive")
         } catch {
             // The fault that keeps this node from the store may affect the predecessor too.
             predecessors = PredecessorWatch()
@@ -93,7 +93,7 @@ package struct BucketMonitor: Sendable {
             kind: Self.conditionKind,
             message:
                 "this restored cluster shares \(bucket.reader.url) with its predecessor; unless"
-                + " this is a rehearsal, stop that one and run `chronik backup take-over`"
+                + " this is a rehearsal, stop the predecessor and run `chronik backup take-over`"
         )
     }
 }

@@ -64,7 +64,7 @@ final class ClusterSamples: Sendable {
         }
         registry.collected(
             "chronik_health_errors",
-            "Problems that make the cluster unhealthy; the metadata leader counts those of all nodes.",
+            "Errors that make the cluster unhealthy; the metadata leader counts those of all nodes.",
             kind: .gauge,
             labels: ["kind"]
         ) { [self] in

@@ -373,7 +373,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     /// Ends the produce, and returns the plan to the pool.
     private func respond() {
         guard let sender = sender.take(), let handler = handler.take() else {
-            preconditionFailure("a produce is answered twice")
+            preconditionFailure("a produce gets a second response")
         }
         handler.barrier.produces[loop.index].end(generation)
         sender.respond(to: self, in: cache)

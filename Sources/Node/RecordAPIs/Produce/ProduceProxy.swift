@@ -145,7 +145,7 @@ package actor ProduceProxy: LoopActor {
     private static func outcome(of error: PeerCallError, _ node: Int32) -> Outcome {
         let leader = "node \(node), the leader,"
         return switch error {
-        case .timedOut: .failed(.requestTimedOut, "\(leader) did not answer in time")
+        case .timedOut: .failed(.requestTimedOut, "\(leader) did not respond in time")
         case .unreachable: .failed(.requestTimedOut, "the connection to \(leader) broke")
         case .refused: .failed(.notLeaderOrFollower, "\(leader) is not accepting requests")
         case .overloaded: .failed(.notLeaderOrFollower, "\(leader) has too many pending requests")
@@ -193,7 +193,7 @@ private final class Lane {
         }
 
         func end(_ outcome: ProduceProxy.Outcome) {
-            precondition(state != .over, "a produce passed on ends twice")
+            precondition(state != .over, "a forwarded produce completes twice")
             state = .over
             asking.resume(returning: outcome)
         }
@@ -253,7 +253,7 @@ enum ForwardedProduce {
 
     static func encode(_ response: ProduceResponse) throws(EncodingError) -> ByteSlice {
         guard let whole = try encode(message: response, version: version).joined() else {
-            preconditionFailure("an answer to a produce in a file")
+            preconditionFailure("a produce response is a file region")
         }
         return whole
     }

@@ -146,7 +146,7 @@ final class DeadLetterSink: NodeCallHandler {
         }
         guard error == .none else {
             let hint = target.remedy(for: error).map { "; " + $0 } ?? ""
-            throw ShareError(error, "the topic \(target.topic) answers \(error.name)\(hint)")
+            throw ShareError(error, "the topic \(target.topic) returns \(error.name)\(hint)")
         }
     }
 

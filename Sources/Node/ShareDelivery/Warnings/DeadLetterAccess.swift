@@ -45,7 +45,7 @@ struct DeadLetterAccess: Sendable {
         guard delivered.isEmpty else { return delivered }
         throw ShareError(
             .topicAuthorizationFailed,
-            "those of expired jobs need Read, and \(reason)"
+            "dead letters of expired jobs need Read, and \(reason)"
         )
     }
 
@@ -62,7 +62,8 @@ struct DeadLetterAccess: Sendable {
 
     private func lack(of group: String, on source: String, in image: MetadataImage) -> String? {
         guard let authors = image.deadLetterAuthors(of: group) else {
-            return "it is not known whether whoever configured the letters may read the topic"
+            return
+                "the principal that configured the dead letters is unknown, and needs Read on the topic"
                 + " \(source); \(Self.remedy), at feature level 4"
         }
         let author = authors.first {

@@ -159,7 +159,7 @@ struct BenchOption: Sendable {
             \.inFlight,
             .integer(1...10_000),
             paced,
-            "Requests of a producer not answered yet; keyed: per leader [5]."
+            "In-flight requests per producer; keyed: per leader [5]."
         ),
         Self(
             "--record-bytes",
@@ -187,7 +187,7 @@ struct BenchOption: Sendable {
             optional: \.rate,
             rate,
             paced,
-            "Records a second over all producers, sent at even intervals however slow the answers."
+            "Records a second over all producers, sent at even intervals however slow the responses."
         ),
         Self(
             "--linger",
@@ -234,7 +234,7 @@ struct BenchOption: Sendable {
             \.maxBytes,
             .size(1024...(512 << 20)),
             consuming,
-            "Largest answer to a fetch [16MiB]."
+            "Largest fetch response [16MiB]."
         ),
         Self(
             "--max-partition-bytes",

@@ -48,8 +48,8 @@ extension RaftWireProbe.Figures {
 
     fileprivate var rows: [(what: String, figure: String)] {
         [
-            ("append and answer, one in flight, p50, µs", Decimals.text(microseconds(0.5), 1)),
-            ("append and answer, one in flight, p99, µs", Decimals.text(microseconds(0.99), 1)),
+            ("append and response, one in flight, p50, µs", Decimals.text(microseconds(0.5), 1)),
+            ("append and response, one in flight, p99, µs", Decimals.text(microseconds(0.99), 1)),
             ("processor time of both for one, µs", Decimals.text(processorPerRoundTrip, 1)),
             ("100-byte messages a second, 256 a frame", Decimals.grouped(Int(messagesPerSecond))),
             (

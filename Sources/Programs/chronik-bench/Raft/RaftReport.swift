@@ -81,7 +81,7 @@ extension RaftRuntimeRun.Idle {
           \(Decimals.text(framesPerSecond, 1)) frames/s and \
         \(Decimals.text(bytesPerSecond, 0)) bytes/s between all nodes
           leaders after \(Decimals.text(electionSeconds, 2)) s, silence after another \
-        \(Decimals.text(silenceSeconds, 2)) s, \(active) replicas awake at the end
+        \(Decimals.text(silenceSeconds, 2)) s, \(active) replicas active at the end
 
         """
     }

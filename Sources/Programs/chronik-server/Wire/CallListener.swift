@@ -82,7 +82,7 @@ final class CallListener: Sendable {
         } catch {
             limiter.limited { suppressed in
                 Self.log.error(
-                    "a call cannot be answered",
+                    "the response to a call cannot be sent",
                     ["error": "\(error)", "suppressed": "\(suppressed)"]
                 )
             }
@@ -123,7 +123,7 @@ final class CallListener: Sendable {
     }
 
     private func start(_ worker: inout Worker?) -> Worker {
-        let running = worker ?? platform.makeWorker(name: "grpc-door")
+        let running = worker ?? platform.makeWorker(name: "grpc-listener")
         worker = running
         return running
     }

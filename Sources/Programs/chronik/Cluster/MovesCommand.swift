@@ -21,7 +21,7 @@ struct MovesCommand: Command {
         while true {
             let table = try await progress(reassignments)
             if table.rows.isEmpty {
-                return context.output.print("No move is under way.", json: table.json)
+                return context.output.print("No move is in progress.", json: table.json)
             }
             if table.text != shown { context.output.print(table) }
             guard context.arguments[watch] else { return }

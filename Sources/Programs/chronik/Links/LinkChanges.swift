@@ -158,7 +158,9 @@ enum LinkAlter: Command {
 
     static func run(_ context: CommandContext) async throws {
         let fields = LinkOptions.fields(context.arguments)
-        guard !fields.isEmpty else { throw CommandError.usage("no option says what to change") }
+        guard !fields.isEmpty else {
+            throw CommandError.usage("nothing to change; give at least one option")
+        }
         let link = try LinkView(await LinkClient(context).post("alter", fields))
         context.output.print(LinkStatus.details(of: link, topics: link.topics))
     }

@@ -29,7 +29,7 @@ enum LinkStatus: Command {
         "Shows a link's lag, its topics, and what a cut-over would not carry.",
         details: """
             The lag is in offsets, and unknown while the link is paused or cut off. Exits with 1 if \
-            a topic has failed or the link has a problem, and with --wait also unless the lag is 0.
+            a topic has failed or the link has an issue, and with --wait also unless the lag is 0.
             """,
         parameters: [LinkClient.name, LinkClient.topics, partitions, wait]
     )

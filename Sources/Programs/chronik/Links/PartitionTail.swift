@@ -31,7 +31,7 @@ struct PartitionTail {
     ) async throws -> [PartitionTail] {
         if let grown = topics.first(where: { $0.partitionCount != Int64($0.partitions.count) }) {
             throw CommandError(
-                "topic \(grown.name) has got more partitions since its promotion",
+                "topic \(grown.name) has gained partitions since its promotion",
                 remedy: "leave it out with --topic, and copy it with a client"
             )
         }

@@ -234,7 +234,7 @@ struct ReverseLink {
                 "this cluster is the primary, but the source does not mirror \(abridged(left.sorted()))"
                     + (errors.first.map { ": \($0)" } ?? ""),
                 remedy:
-                    "run the command again; --move-aside gives up the records that only the source has"
+                    "run the command again; --move-aside sets aside the records that only the source has"
             )
         }
     }

@@ -75,7 +75,8 @@ struct UndoChange {
         throw CommandError(
             "the \(kind == .restore ? "undo" : "purge") of act \(abridged(left)) has not finished"
                 + (awaited.isEmpty ? "" : "; it waits for: " + awaited.joined(separator: "; ")),
-            remedy: "the cluster goes on by itself; `chronik undo list` shows the act until then"
+            remedy:
+                "the cluster continues in the background; `chronik undo list` shows the act until then"
         )
     }
 }

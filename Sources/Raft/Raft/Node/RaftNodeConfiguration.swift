@@ -127,7 +127,7 @@ extension RaftNode {
             try require(priority >= 0, "priority is \(priority)")
             try require(
                 readMode == .readIndex || checkQuorum,
-                "lease reads need checkQuorum: without it followers promise nothing"
+                "lease reads need checkQuorum: without it followers do not guarantee the lease"
             )
         }
     }

@@ -38,7 +38,7 @@ extension RaftService {
             switch append.body {
             case .append(let append): body = .append(append)
             case .heartbeat(let heartbeat) where heartbeat.quiesce:
-                throw .malformed("a heartbeat that silences its group is never answered")
+                throw .malformed("a heartbeat that quiesces its group has no response")
             case .heartbeat(let heartbeat): body = .heartbeat(heartbeat)
             case nil: throw .malformed("neither entries nor a heartbeat for group \(group)")
             }

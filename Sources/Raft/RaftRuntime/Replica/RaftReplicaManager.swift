@@ -219,7 +219,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     }
 
     package func receive(_ response: SnapshotResponse, from peer: ReplicaID) {
-        precondition(loop.isCurrent, "a snapshot's answer taken outside the loop")
+        precondition(loop.isCurrent, "a snapshot response is handled outside the loop")
         sending.received(response, from: peer)
     }
 

@@ -5,6 +5,6 @@ package struct WrittenByLaterVersion: Error, CustomStringConvertible {
     let index: LogIndex
 
     package var description: String {
-        "entry \(index) was written by a later version of this program; start that one, nothing is damaged"
+        "entry \(index) was written by a later version of this program; start that version, nothing is damaged"
     }
 }

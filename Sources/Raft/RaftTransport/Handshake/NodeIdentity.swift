@@ -87,7 +87,7 @@ package struct HandshakeRefusal: Error, Equatable, Sendable, CustomStringConvert
             "node \(caller.node) is of cluster \(caller.cluster), but node \(responder.node) of "
                 + "cluster \(responder.cluster)"
         case .wrongNode:
-            "node \(caller.node) called node \(called), but node \(responder.node) answered"
+            "node \(caller.node) called node \(called), but node \(responder.node) responded"
         case .unknownPeer:
             "node \(caller.node) is not known to node \(responder.node) of cluster "
                 + responder.cluster

@@ -67,7 +67,7 @@ final class Configurer: @unchecked Sendable {
                 let found = known.configs[key] ?? "not set"
                 if open[setting]?.contains(found) == true { continue }
                 return
-                    "\(key) of \(topic.name) is \(found) on node \(node.id); it was answered that"
+                    "\(key) of \(topic.name) is \(found) on node \(node.id); a response confirmed that"
                     + " it is \(value)"
             }
         }

@@ -188,7 +188,7 @@ final class Operator: @unchecked Sendable {
     }
 
     private static func word(for code: Int16?) -> String {
-        guard let code else { return "no answer" }
+        guard let code else { return "no response" }
         return "\(ErrorCode(rawValue: code) ?? .unknownServerError)"
     }
 

@@ -230,7 +230,7 @@ final class ProducerLane: @unchecked Sendable {
         guard let part = response.responses.first?.partitionResponses.first,
             part.index == place.partition
         else {
-            world.report(.wrongResponse, "\(producer.name): no answer for \(place)")
+            world.report(.wrongResponse, "\(producer.name): no response for \(place)")
             return .nothing
         }
         return meaning(of: part, batch)

@@ -138,7 +138,7 @@ package final class WireConnection: @unchecked Sendable {
             start += 4 + length
             let id: Int32 = frame.loadBigEndian(at: 0)
             guard let first = waiting.first, first.id == id else {
-                if !isClosed { complain("an answer \(id) to nobody's question") }
+                if !isClosed { complain("response \(id) matches no request") }
                 return close()
             }
             waiting.removeFirst()

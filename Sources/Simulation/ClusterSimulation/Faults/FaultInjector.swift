@@ -342,7 +342,7 @@ final class FaultInjector {
             world.diskFullUntil = simulation.clock.now + .seconds(12)
             after(draw(.seconds(1), .seconds(12))) { [self] in
                 node.disk.capacity = .max
-                world.narrate("node \(node.id)'s disk has room")
+                world.narrate("node \(node.id)'s disk has free space")
             }
         case .readErrors: failReads(node)
         case .tornFlushes: tearFlush(node)
@@ -550,7 +550,7 @@ final class FaultInjector {
             node.disk.failure = nil
         }
         diskMistakes.end()
-        world.narrate("everything is mended")
+        world.narrate("all faults are healed")
     }
 }
 

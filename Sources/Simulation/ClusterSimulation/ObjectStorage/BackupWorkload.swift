@@ -22,7 +22,7 @@ final class BackupWorkload: @unchecked Sendable {
     private let requestPace: Int
     /// The newest point that a response has named.
     private var acknowledged: (id: RecoveryPointID, requestedAt: Int)?
-    private var lastFailure = "no request was answered"
+    private var lastFailure = "no request got a response"
     /// Later points lack what the run has deleted at its end, and are not checked.
     private var lastCheckedEvent = Int.max
 

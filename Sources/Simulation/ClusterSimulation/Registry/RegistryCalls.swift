@@ -53,7 +53,7 @@ struct RegistryCalls: Sendable {
             let entry = entry(json)
         else { return nil }
         if entry.schema != schema || entry.version.subject != subject {
-            report("answers the registration of \(schema) in \(subject) with \(json.text)")
+            report("responds to the registration of \(schema) in \(subject) with \(json.text)")
         }
         world.onNarrate?("node \(node) registers \(schema) with id \(entry.id) as \(entry.version)")
         world.counts.schemas += 1
@@ -130,7 +130,7 @@ struct RegistryCalls: Sendable {
                 return .notFound(during: began...world.history.count)
             }
             if mayConflict, error.kind == .incompatible { return .failure }
-            if error.status != 500 { report("answers \(request.name) with \(error.json.text)") }
+            if error.status != 500 { report("responds to \(request.name) with \(error.json.text)") }
             workload.lastFailure = "node \(node) fails \(request.name): \(error)"
             world.onNarrate?(workload.lastFailure)
             return .failure

@@ -45,7 +45,7 @@ final class RegistryWorkload: @unchecked Sendable {
     private var contested: [String] = []
     private var hasRun = false
     /// Why the registry has not converged.
-    var lastFailure = "no request to the registry was answered"
+    var lastFailure = "no request to the registry got a response"
 
     var world: ClusterWorld { client.world }
 

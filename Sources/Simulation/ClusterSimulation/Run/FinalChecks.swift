@@ -52,7 +52,7 @@ final class FinalChecks: @unchecked Sendable {
             lines.append("\(odd) on node \(node.id): \(line)")
             let partition = node.image.topic(odd.topic)?.partitions
                 .first { $0.index == odd.partition }
-            let known = partition.map { "founders \($0.initialVoters), \($0.assignment)" }
+            let known = partition.map { "initial voters \($0.initialVoters), \($0.assignment)" }
             lines.append("node \(node.id) knows of it: \(known ?? "nothing")")
         }
         return lines

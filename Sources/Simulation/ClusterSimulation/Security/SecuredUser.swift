@@ -209,7 +209,10 @@ final class SecuredUser: @unchecked Sendable {
         guard let code = response?.results.first?.errorCode,
             code != ErrorCode.clusterAuthorizationFailed.rawValue
         else { return }
-        world.report(.unauthorized, "node \(node.id) answers CreateAcls of \(user) with \(code)")
+        world.report(
+            .unauthorized,
+            "node \(node.id) responds to CreateAcls of \(user) with \(code)"
+        )
     }
 
     /// `floor` is the node's, from before the request was sent.

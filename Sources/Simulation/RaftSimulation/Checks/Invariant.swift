@@ -28,7 +28,7 @@ package enum Invariant: String, CaseIterable, Sendable {
         case .monotoneState: "term, vote, commit and applied never go back"
         case .orderedIndexes: "snapshot <= applied <= commit <= last; a replica can come back"
         case .durableBeforeObservable:
-            "no vote or acknowledgement before what it promises is durable"
+            "no vote or acknowledgement before its state is durable"
         case .leaderAppendsOnly: "a leader never cuts its own log"
         case .durableTermBeforeSpeaking: "nothing is said in a term that could be forgotten"
         case .oneChangeAtATime: "one uncommitted change; the majorities before and after meet"

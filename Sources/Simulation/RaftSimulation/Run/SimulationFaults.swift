@@ -60,7 +60,7 @@ extension Simulation {
 
     private func perform(_ fault: Fault) {
         let replica = random.oneIn(3) ? leader ?? random.pick(replicas) : random.pick(replicas)
-        narrate?("\(time) trouble: \(fault) \(replica.id)")
+        narrate?("\(time) fault: \(fault) \(replica.id)")
         switch fault {
         case .cut: cut(around: replica)
         case .cutOneWay: cutOneWay()

@@ -17,7 +17,7 @@ extension Simulation {
     private static let eventLimit = 1_000_000
 
     func heal() {
-        narrate?("\(time) everything is mended")
+        narrate?("\(time) all faults are healed")
         // A paused process is not healed: it resumes by itself, together with its clock.
         isHealed = true
         outcome.wasHealed = isHealable { self.isSound($0) }

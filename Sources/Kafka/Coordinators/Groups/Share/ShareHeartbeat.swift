@@ -252,7 +252,7 @@ struct ShareHeartbeat {
         if id.isEmpty { return "the group id must not be empty" }
         if request.rackId == "" { return "the rack id must be null or not empty" }
         if request.memberEpoch < -1 { return "the member epoch must be -1 or more" }
-        if isJoin && topics.isEmpty { return "a join needs the names of topics" }
+        if isJoin && topics.isEmpty { return "a member that joins must name its subscribed topics" }
         let limit = GroupRecords.maxNameBytes
         if ([member, request.rackId ?? "", client.clientID] + topics).contains(where: {
             $0.wireByteCount > limit

@@ -82,7 +82,7 @@ struct QueueComparison: Sendable {
             )
         }
         if rules.use.isChanging, !outcome.partitions.isEmpty {
-            unknown = unknown ?? rules.unknown("a change of its state is under way here")
+            unknown = unknown ?? rules.unknown("a change of its state is in progress here")
         }
         (outcome.due, outcome.differences) = rules.compare(outcome.partitions)
         outcome.unchanged =

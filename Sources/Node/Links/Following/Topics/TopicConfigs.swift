@@ -126,7 +126,7 @@ final class TopicConfigs: FollowedState {
         .decision,
         "the source describes no configurations, so its mirrors begin with the link's retention"
             + " and without compaction",
-        remedy: "set what else they need here"
+        remedy: "set the mirrors' other configurations on this cluster"
     )
 
     static let missingRetention = LinkError(

@@ -151,7 +151,8 @@ struct TopicDifferences {
                 count == 0
                     ? "topic \(name) exists only here"
                     : "topic \(name) has \(ours.partitions.count) partitions here, and \(count) on the source",
-                remedy: "create what the source lacks, and copy those records with a client"
+                remedy:
+                    "create the missing topic or partitions on the source, and copy their records with a client"
             )
         }
     }

@@ -106,7 +106,7 @@ struct SubjectDeletion: ConsoleChange {
         }
         self.path = path
         if isPermanent, versions.contains(where: { !$0.isDeleted }) {
-            throw ConsoleError(409, "only what is deleted softly can be deleted for good")
+            throw ConsoleError(409, "soft-delete the versions before deleting them permanently")
         }
         if !isPermanent { versions.removeAll(where: \.isDeleted) }
         guard !versions.isEmpty else { throw ConsoleError(404, "there is no such version") }

@@ -97,7 +97,7 @@ struct RaftRuntimeRun {
         var figures = Idle(groups: groups)
         figures.nodes = trio.nodes.count
         figures.silenceSeconds = Self.seconds(since: before, trio)
-        progress("all silent after another \(Decimals.text(figures.silenceSeconds, 2)) s; idling")
+        progress("all quiesced after another \(Decimals.text(figures.silenceSeconds, 2)) s; idling")
         let processor = ProcessorTime.now()
         let wire = trio.wire.counts
         let began = trio.clock.monotonicNanoseconds

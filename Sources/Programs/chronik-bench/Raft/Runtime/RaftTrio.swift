@@ -97,7 +97,7 @@ final class RaftTrio: Sendable {
 
     /// Waits until no group is ticked any more.
     func waitUntilQuiesced() async throws {
-        try await wait("groups do not fall silent") { [nodes] in
+        try await wait("the groups do not quiesce") { [nodes] in
             for node in nodes where try await node.run({ $0.activeCount }) > 0 { return false }
             return true
         }

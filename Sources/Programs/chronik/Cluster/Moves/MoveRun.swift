@@ -203,7 +203,7 @@ struct MoveRun {
         throw CommandError(
             "\(misplaced.id) is on nodes \(abridged(misplaced.replicas)), not on "
                 + "\(abridged(target)): its move was cancelled or changed",
-            remedy: "run the command again once nobody else moves replicas"
+            remedy: "run the command again when no other reassignment is in progress"
         )
     }
 }
