@@ -60,11 +60,13 @@ extension Layout {
     /// One result per item of the request, without a count.
     ///
     /// The decoder keeps the results before the first malformed one, so callers check the count.
-    package static func results<Element>(_ element: Layout<Element>) -> Layout
+    package static func results<Element>(_ element: Layout<Element>, limit: Int = .max) -> Layout
     where Value == [Element] {
         Layout(minimumSize: 0, write: repeated(element).write) { reader in
             var results: [Element] = []
-            while let result = try? element.read(&reader) { results.append(result) }
+            while results.count < limit, let result = try? element.read(&reader) {
+                results.append(result)
+            }
             return results
         }.ignoringTrailingBytes
     }

@@ -46,7 +46,9 @@ extension Layout {
         count: Layout<Int> = .uint32
     ) -> Layout where Value == [Element] {
         precondition(element.minimumSize > 0, "the bytes would not bound the count")
+        let countBits = 8 * count.minimumSize
         return Layout(minimumSize: count.minimumSize) { list, writer in
+            precondition(list.count >> countBits == 0, "\(list.count) in \(countBits) bits")
             count.write(list.count, &writer)
             for item in list { element.write(item, &writer) }
         } read: { (reader) throws(MalformedBytes) in

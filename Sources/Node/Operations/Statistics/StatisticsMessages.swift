@@ -64,7 +64,7 @@ protocol StatisticsItem: BinaryCodable, Sendable {}
 extension StatisticsItem {
     /// One element per item of the request; `nil` where the node does not know the item.
     static func list(count: Int) -> Layout<[Self?]> {
-        Layout.repeated(.optional(layout, flag: .nonZero)).require(
+        Layout.repeated(.optional(layout, flag: .nonZero), limit: count).require(
             { $0.count == count },
             else: { .invalidLength(Int64($0.count)) }
         )

@@ -46,12 +46,18 @@ struct ShareStateServer: NodeCallHandler {
     static let describeCall = NodeCall(
         .describeShareState,
         request: Request<UInt64>.layout,
-        response: .results(SharePartitionSummary.layout)
+        response: .results(
+            SharePartitionSummary.layout,
+            limit: ShareStateClient.maxPartitionsPerCall
+        )
     )
     static let readCall = NodeCall(
         .readShareState,
         request: Request<UInt64>.layout,
-        response: .results(.pair(.anyErrorCode, SavedDelivery?.layout))
+        response: .results(
+            .pair(.anyErrorCode, SavedDelivery?.layout),
+            limit: ShareStateClient.maxPartitionsPerCall
+        )
     )
     /// The limit for the states in one response; further ones are reported by their start offsets
     /// alone.

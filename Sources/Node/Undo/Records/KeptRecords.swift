@@ -31,7 +31,7 @@ package struct KeptRecords: NodeCallHandler {
     private static let call = NodeCall(
         .keptRecords,
         request: Request.layout,
-        response: .results(KeptPartition?.layout)
+        response: .results(KeptPartition?.layout, limit: maxPartitionsPerCall)
     )
     /// Keeps a response below the limit of payloads, whatever the partitions hide.
     private static let maxPartitionsPerCall = 256
