@@ -240,7 +240,7 @@ def test_a_watch_in_json_prints_a_change_that_the_causes_do_not_show(broker, chr
             if self.path.endswith("/health"):
                 partition, count = states.pop(0) if len(states) > 1 else states[0]
                 document["reasons"] = [{"kind": "leaderless", "message": partition}]
-                document["grouped"]["problem_count"] = count
+                document["grouped"]["error_count"] = count
             self.send_response(200)
             self.end_headers()
             self.wfile.write(json.dumps(document).encode())

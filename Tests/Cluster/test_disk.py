@@ -42,5 +42,5 @@ def test_a_leader_with_a_full_disk_gives_way(cramped, history, topic):
                                for reason in other.health()["reasons"]),
                    f"{other} says whose disk is full")
         eventually(lambda: [(one["kind"], one["nodes"])
-                            for one in other.health()["grouped"]["problems"]]
+                            for one in other.health()["grouped"]["errors"]]
                    == [("disk_full", [1])], f"{other} blames the disk for everything")

@@ -49,7 +49,7 @@ def wait_problems(node, expected):
     def shown():
         health = Caller(node.admin_address).request("GET", "/admin/cluster/health")[1]
         found = {one["message"]: [part["message"] for part in one["consequences"]]
-                 for one in health["grouped"]["problems"]}
+                 for one in health["grouped"]["errors"]}
         if found != expected:
             raise NotServed(found)
         return health
@@ -77,7 +77,7 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
 
     printed = chronik.run("cluster", "health", code=1).stdout
     assert re.search(r"^PROBLEMS +1$", printed, re.M)
-    assert "\n  - ".join(["problem (node_down): node 3 is down", *consequences]) in printed
+    assert "\n  - ".join(["error (node_down): node 3 is down", *consequences]) in printed
     assert "  remedy: start it" in printed
     answer = chronik.json("cluster", "health", code=1)
     assert (answer["problems"], answer["grouped"]) == (health["counts"], health["grouped"])
@@ -92,7 +92,7 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
     eventually(lambda: "other" in [one["kind"] for one in node.health()["causes"]], "no majority")
 
     def both():
-        return [one["message"] for one in node.health()["grouped"]["problems"]]
+        return [one["message"] for one in node.health()["grouped"]["errors"]]
 
     eventually(lambda: both() == ["nodes 2 and 3 are down"], "both nodes are one problem")
 

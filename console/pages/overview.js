@@ -44,7 +44,7 @@ export function overviewPage(visit) {
 }
 
 /** @param {Api.Health} health */
-function health({ healthy, counts, grouped: { problem_count: total, problems, warnings } }) {
+function health({ healthy, counts, grouped: { error_count: total, errors, warnings } }) {
     const isServing = counts.leaderless + counts.disk_full + counts.offline + counts.damaged === 0;
     const tone = healthy ? "good" : isServing ? "warning" : "bad";
     return h("section.health", { "data-tone": tone },
@@ -56,8 +56,8 @@ function health({ healthy, counts, grouped: { problem_count: total, problems, wa
                 && badge(`${format.plural(counts.leaderless, "partition")} unavailable`, "bad"),
             warnings.length > 0 && badge(format.plural(warnings.length, "warning"), "warning")),
         total + warnings.length > 0 && h("ul", { tabindex: 0, "aria-label": "Reasons" },
-            problems.map((group) => reason(format.words(group.kind), group)),
-            total > problems.length && h("li", {}, `and ${total - problems.length} more`),
+            errors.map((group) => reason(format.words(group.kind), group)),
+            total > errors.length && h("li", {}, `and ${total - errors.length} more`),
             warnings.map((group) => reason("Warning", group))));
 }
 

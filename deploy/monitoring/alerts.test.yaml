@@ -359,13 +359,13 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: 'chronik_link_problems{job="chronik", instance="a", link="standby"}'
+      - series: 'chronik_link_issues{job="chronik", instance="a", link="standby"}'
         values: 1x60
-      - series: 'chronik_link_problems{job="chronik", instance="a", link="move"}'
+      - series: 'chronik_link_issues{job="chronik", instance="a", link="move"}'
         values: 0x60
     alert_rule_test:
-      - {alertname: ChronikLinkProblems, eval_time: 14m}
-      - alertname: ChronikLinkProblems
+      - {alertname: ChronikLinkIssues, eval_time: 14m}
+      - alertname: ChronikLinkIssues
         eval_time: 16m
         exp_alerts:
           - exp_labels: {severity: warning, job: chronik, link: standby}

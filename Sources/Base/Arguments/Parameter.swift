@@ -96,9 +96,11 @@ package struct Option<Value: Sendable>: Parameter {
 package struct Flag: Parameter {
     package private(set) var spec: ParameterSpec
 
-    package init(_ name: String, short: String? = nil, _ help: String) {
+    package init(_ name: String, short: String? = nil, hiddenAliases: [String] = [], _ help: String)
+    {
         spec = ParameterSpec(name, .flag, help)
         spec.aliases = short.map { [$0] } ?? []
+        spec.hiddenAliases = hiddenAliases
     }
 }
 

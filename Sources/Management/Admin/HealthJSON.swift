@@ -30,8 +30,8 @@ extension ClusterHealth {
             "causes": .array(causes.map(\.json)),
             "warnings": .array(risks.map(\.json)),
             "grouped": .object([
-                "problem_count": .integer(groups.count),
-                "problems": HealthGroup.json(of: groups, for: caller),
+                "error_count": .integer(groups.count),
+                "errors": HealthGroup.json(of: groups, for: caller),
                 "warnings": HealthGroup.json(
                     of: HealthGroup.group(visibleWarnings, in: self),
                     for: caller

@@ -62,7 +62,7 @@ final class LinkMetrics: Sendable {
             "When topics and positions last followed the source; on the metadata leader."
         ) { $0.followedAt.map { Double($0) / 1_000 } }
         gauge(
-            "chronik_link_problems",
+            "chronik_link_issues",
             "Issues that keep a link from copying; on the metadata leader."
         ) {
             $0.issues.map(Double.init)

@@ -84,7 +84,6 @@ struct ClusterSettings: Equatable {
         .integer(1...256),
         "Runs at the same time, each in a process of its own, with --seeds or --endless [1]."
     )
-    private static let verbose = Flag("--tell", "Prints everything that happens (a single seed).")
     private static let tally = Flag("--tally", "Prints one line for every seed.")
     private static let history = Option(
         "--history",
@@ -95,8 +94,7 @@ struct ClusterSettings: Equatable {
     static let parameters: [any Parameter] = [
         SeedOptions.seed, SeedOptions.seeds, endless, nodes, minutes, seconds, faults, store,
         security, shareGroups, registry, streamsGroup, undo, writeCaching, plant, processes,
-        verbose,
-        tally, history,
+        SeedOptions.verbose, tally, history,
     ]
 
     private static let cutOver = Option(
@@ -133,7 +131,7 @@ struct ClusterSettings: Equatable {
         [
             SeedOptions.seed, SeedOptions.seeds, endless, linkSeconds, linkFaults, cutOver, reverse,
             setback,
-        ] + linkWorkloads + [plant, processes, verbose, tally]
+        ] + linkWorkloads + [plant, processes, SeedOptions.verbose, tally]
 
     init(link arguments: ParsedArguments) throws(SimError) {
         try self.init(arguments)
@@ -149,7 +147,7 @@ struct ClusterSettings: Equatable {
 
     init(_ arguments: ParsedArguments) throws(SimError) {
         seeds = SeedOptions.chosen(in: arguments)
-        (isEndless, isVerbose) = (arguments[Self.endless], arguments[Self.verbose])
+        (isEndless, isVerbose) = (arguments[Self.endless], arguments[SeedOptions.verbose])
         isTallied = arguments[Self.tally]
         processes = arguments[Self.processes] ?? processes
         historyPath = arguments[Self.history]
@@ -175,7 +173,7 @@ struct ClusterSettings: Equatable {
         guard let seeds else { throw .usage("--seed or --seeds is missing") }
         plan.seed = seeds.lowerBound
         if (isVerbose || historyPath != nil) && (seeds.count > 1 || isEndless) {
-            throw .usage("--tell and --history take a single seed")
+            throw .usage("--verbose and --history take a single seed")
         }
     }
 

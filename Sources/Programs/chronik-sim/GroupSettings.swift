@@ -37,10 +37,6 @@ extension GroupSettings {
     private static let plant = Option<PlantedBug>.plant(
         "Makes a mistake on purpose, one of those that planted counts."
     )
-    private static let verbose = Flag(
-        "--tell",
-        "Prints everything that happens (groups, a single seed)."
-    )
     private static let tally = Flag(
         "--tally",
         "Prints a line for every seed: the seed, its trace, and `ok` or the first invariant that "
@@ -48,7 +44,8 @@ extension GroupSettings {
     )
 
     static let parameters: [any Parameter] = [
-        SeedOptions.seed, SeedOptions.seeds, replicas, events, faults, plant, verbose, tally,
+        SeedOptions.seed, SeedOptions.seeds, replicas, events, faults, plant, SeedOptions.verbose,
+        tally,
     ]
 
     init(_ arguments: ParsedArguments) throws(SimError) {
@@ -57,12 +54,12 @@ extension GroupSettings {
         events = arguments[Self.events] ?? events
         faults = arguments[Self.faults]
         plant = arguments[Self.plant]
-        (isVerbose, isTallied) = (arguments[Self.verbose], arguments[Self.tally])
+        (isVerbose, isTallied) = (arguments[SeedOptions.verbose], arguments[Self.tally])
         if let plant, !plant.isAvailable {
             throw .usage("--plant \(plant.rawValue) needs a build with -Xswiftc -DCHRONIK_PLANT")
         }
         if isVerbose && seeds.map({ $0.count > 1 }) ?? false {
-            throw .usage("--tell takes a single seed")
+            throw .usage("--verbose takes a single seed")
         }
     }
 }

@@ -81,13 +81,13 @@ enum SimCommandLine {
             return .groups(settings)
         default:
             let settings = try GroupSettings(arguments)
-            guard !settings.isVerbose else { throw .usage("--tell is for groups") }
+            guard !settings.isVerbose else { throw .usage("--verbose is for groups") }
             return .planted(settings)
         }
     }
 }
 
-/// The options that choose runs, for groups and clusters alike.
+/// The options that choose and show runs, for groups and clusters alike.
 enum SeedOptions {
     private static let expected = "a number, or a range such as 1-1000"
     static let seed = Option(
@@ -99,6 +99,11 @@ enum SeedOptions {
         "--seeds",
         ValueKind("A-B", expected: expected, parse: range),
         "All runs from A to B."
+    )
+    static let verbose = Flag(
+        "--verbose",
+        hiddenAliases: ["--tell"],
+        "Prints every event of a single seed."
     )
 
     /// The seeds of whichever of the two options comes last.

@@ -261,7 +261,7 @@ private actor Acceptor: LoopActor {
                 inbound: inbound
             )
             if let evicted = inbound.beginHandshake(of: connection) {
-                context.metrics.refusedHandshakes.increment()
+                context.metrics.evictedHandshake()
                 Task.immediate(executorPreference: evicted.loop) { await evicted.end() }
             }
             Task.immediate(executorPreference: target) { await connection.serve() }

@@ -22,7 +22,8 @@ struct TransportMetrics: Sendable {
     let oversizedSent: Counter
     let unknownProtocol: Counter
     let timedOutHandshakes: Counter
-    let refusedHandshakes: Counter
+    /// One count under two names, of which the second is the released one.
+    private let evictedHandshakes: [Counter]
     let secretFailures: Counter
     private let refusedByUs: [Counter]
     private let refusedByPeers: [Counter]
@@ -50,10 +51,9 @@ struct TransportMetrics: Sendable {
         oversizedSent = counter("oversized_frames_sent", "Frames too long to be sent.")
         unknownProtocol = counter("unknown_protocol", "Connections that use an unknown protocol.")
         timedOutHandshakes = counter("handshake_timeouts", "Handshakes that were not finished.")
-        refusedHandshakes = counter(
-            "handshakes_crowded_out",
-            "Connections evicted because too many handshakes were pending."
-        )
+        evictedHandshakes = ["handshakes_evicted", "handshakes_crowded_out"].map {
+            counter($0, "Connections evicted because too many handshakes were pending.")
+        }
         secretFailures = registry.counter(
             "chronik_raft_secret_failures_total",
             "Handshakes, in either direction, that failed for a missing or different secret."
@@ -63,6 +63,10 @@ struct TransportMetrics: Sendable {
     }
 
     subscript(stream: PeerFrame.Stream) -> Traffic { traffic[Int(stream.rawValue)] }
+
+    func evictedHandshake() {
+        for counter in evictedHandshakes { counter.increment() }
+    }
 
     func refused(_ reason: HandshakeRefusal.Reason, byUs: Bool) {
         (byUs ? refusedByUs : refusedByPeers)[Int(reason.rawValue) - 1].increment()

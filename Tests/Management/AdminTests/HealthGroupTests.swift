@@ -17,7 +17,7 @@ import Testing
         health.dependencies = dependencies
         let identity = ClientIdentity(principal: .anonymous, host: "127.0.0.1", listener: "admin")
         let caller = AdminCaller(identity: identity, acls: nil)
-        let groups = health.json(for: caller)["grouped"]?["problems"]?.arrayValue ?? []
+        let groups = health.json(for: caller)["grouped"]?["errors"]?.arrayValue ?? []
         return groups.map { group in
             let parts: [JSONValue] = [group] + (group["consequences"]?.arrayValue ?? [])
             return parts.compactMap { $0["message"]?.stringValue }

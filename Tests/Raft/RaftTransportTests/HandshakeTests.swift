@@ -238,7 +238,7 @@ extension Simulations {
                 return try await RawCaller.call(Wire.address(2), on: loop).response
             }
             #expect(response.refusal == nil)
-            #expect(node.count("raft_transport_handshakes_crowded_out_total") == 1)
+            #expect(node.count("raft_transport_handshakes_evicted_total") == 1)
         }
 
         @Test func `too many that say nothing are closed, and others get in afterwards`() throws {
@@ -250,6 +250,7 @@ extension Simulations {
                 for _ in 0..<12 { open.append(try await loop.connect(Wire.address(2))) }
                 for socket in open { await RawCaller.waitForEnd(of: socket) }
             }
+            #expect(node.count("raft_transport_handshakes_evicted_total") == 4)
             #expect(node.count("raft_transport_handshakes_crowded_out_total") == 4)
             let response = try wire.asStranger {
                 try await RawCaller.call(Wire.address(2), on: $0).response

@@ -113,5 +113,6 @@ import Testing
             #expect(ClusterFaults(fault.text) == fault)
         }
         #expect(ClusterFaults("rain") == nil)
+        #expect(ClusterFaults("targeted") == .targeted && ClusterFaults("upsets") == .targeted)
     }
 }

@@ -11,7 +11,7 @@ import Testing
 
     @Test func `a plan is parsed`() throws {
         let command = try Self.parse(
-            "cluster --seed 7 --nodes=5 --minutes 2 --faults kills,clogs --tell"
+            "cluster --seed 7 --nodes=5 --minutes 2 --faults kills,clogs --verbose"
         )
         guard case .cluster(let settings) = command else {
             Issue.record("\(command)")
@@ -54,7 +54,7 @@ import Testing
     @Test(arguments: [
         "cluster", "cluster --seed", "cluster --seed x", "cluster --seed 1 --nodes 8",
         "cluster --seed 1 --minutes 0", "cluster --seed 1 --faults rain",
-        "cluster --seed 1 --plant tree", "cluster --seeds 1-5 --tell",
+        "cluster --seed 1 --plant tree", "cluster --seeds 1-5 --verbose",
         "cluster --seeds 1-5 --history x", "cluster --seed 1 --speed 3", "check", "check -x",
         "check a b", "link --seed 1 --faults wipes", "link --seed 1 --seconds 101",
         "link --seed 1 --reverse yes --setback restore",

@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test func `a run is narrated in the same words in every process`() async throws {
-        let arguments = ["groups", "--seed", "9", "--events", "300", "--tell"]
+        let arguments = ["groups", "--seed", "9", "--events", "300", "--verbose"]
         let words = try await ChronikSim.said(by: arguments)
         #expect(words.count > 100)
         #expect(try await ChronikSim.said(by: arguments, hashesAlike: true) == words)

@@ -38,7 +38,7 @@ import Testing
         "groups --seed 1 --speed 3",
         "groups --seed 1 --events 0", "groups --seed 1 --faults rain",
         "groups --seed 1 --plant tree",
-        "groups --seeds 1-5 --tell", "planted --tell", "groups --seed -1",
+        "groups --seeds 1-5 --verbose", "planted --verbose", "groups --seed -1",
     ])
     func `a wrong option is refused with what is right`(line: String) {
         do throws(SimError) {
@@ -49,13 +49,18 @@ import Testing
         }
     }
 
+    @Test func `the released spelling of the verbose flag is accepted`() throws {
+        #expect(try parse("groups --seed 1 --tell") == parse("groups --seed 1 --verbose"))
+        #expect(try parse("groups --seed 1 --tell") != parse("groups --seed 1"))
+    }
+
     @Test func `help names every option`() throws {
         guard case .help(let text) = try parse("groups --help") else {
             Issue.record("no help")
             return
         }
         let options = [
-            "--seed", "--seeds", "--replicas", "--events", "--faults", "--plant", "--tell",
+            "--seed", "--seeds", "--replicas", "--events", "--faults", "--plant", "--verbose",
         ]
         #expect(options.allSatisfy { text.contains($0) })
         #expect(Faults.names.allSatisfy { text.contains($0.name) })

@@ -56,8 +56,9 @@ final class ClusterSamples: Sendable {
             "chronik_under_replicated_partitions",
             "Partitions with replicas that are not in sync."
         ) { $0.underReplicated }
-        gauge("chronik_raft_awake_groups", "Raft groups of this node that are not quiesced.") {
-            $0.active
+        // The second name is the released one.
+        for name in ["chronik_raft_active_groups", "chronik_raft_awake_groups"] {
+            gauge(name, "Raft groups of this node that are not quiesced.") { $0.active }
         }
         gauge("chronik_damaged_segments", "Segments of this node with unrepaired damage.") {
             $0.damagedSegments

@@ -31,7 +31,8 @@ struct DeadLettersPage {
         let group = try parameters.text("id").asWireString
         guard let name = try topic(of: group) else {
             return .object([
-                "topic": .null, "letters": .array([]), "older": .null, "problems": .array([]),
+                "topic": .null, "letters": .array([]), "older": .null,
+                ReleasedKey.errors: .array([]),
                 "may_requeue": .bool(false),
             ])
         }
@@ -45,7 +46,8 @@ struct DeadLettersPage {
         return .object([
             "topic": .string(name),
             "letters": .array((found["records"]?.arrayValue ?? []).reversed()),
-            "older": found["older"] ?? .null, "problems": found["problems"] ?? .array([]),
+            "older": found["older"] ?? .null,
+            ReleasedKey.errors: found[ReleasedKey.errors] ?? .array([]),
             "may_requeue": .bool(mayRequeue),
         ])
     }
@@ -80,7 +82,7 @@ struct DeadLettersPage {
         let failure: String? = if case .unusable(let why) = letter.content { why } else { nil }
         return [
             ("source", source ?? .null), ("reason", text(letter.reason)),
-            ("deliveries", .optional(letter.deliveries)), ("problem", text(failure)),
+            ("deliveries", .optional(letter.deliveries)), (ReleasedKey.error, text(failure)),
             ("requeued", progress.map { .bool($0.isDone(letter.offset)) } ?? .null),
         ]
     }

@@ -316,7 +316,7 @@ struct RecordScan: Sendable {
         switch outcome {
         case .plain, .converted: return []
         case .failed(let reason):
-            return [("problem", .string(String(reason.unicodeScalars.prefix(500))))]
+            return [(ReleasedKey.error, .string(String(reason.unicodeScalars.prefix(500))))]
         case .decoded(let payload, let found):
             let decoded = JSONValue.object([
                 "schema_id": .integer(found.id), "subject": .string(found.subject),

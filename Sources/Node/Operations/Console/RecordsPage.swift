@@ -172,7 +172,7 @@ struct RecordsPage {
             "records": .array(records),
             "cursor": .string(cursor(scan.partitions.map { ($0.index, $0.position) })),
             "older": .optional(older.map(cursor)), "at_end": .bool(isAtEnd),
-            "scanned": .integer(scan.scanned), "problems": .array(errors),
+            "scanned": .integer(scan.scanned), ReleasedKey.errors: .array(errors),
             "open_transactions": .array(transactions),
         ])
     }

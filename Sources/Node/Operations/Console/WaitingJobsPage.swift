@@ -53,7 +53,7 @@ struct WaitingJobsPage {
             one.errors.map { JSONValue.object(Self.members(one.id) + [("message", .string($0))]) }
         }
         return .object([
-            "jobs": .array(found.flatMap(Self.json)), "problems": .array(errors),
+            "jobs": .array(found.flatMap(Self.json)), ReleasedKey.errors: .array(errors),
             "total": .optional(partitions.total { $0.share?.summary.waiting }),
         ])
     }

@@ -31,7 +31,7 @@ struct VerifyBackupCommand: Command {
             objects &+= try step.integer("objects")
             bytes &+= try step.integer("bytes")
             next = step.json["next"]?.integerValue
-            for defect in try step.list("problems") {
+            for defect in try step.list(ReleasedKey.errors) {
                 defects.append(defect)
                 context.output.note(try describe(defect))
             }
@@ -43,7 +43,7 @@ struct VerifyBackupCommand: Command {
         }
         let found = Cell(text: "\(defects.count)", json: .array(defects.map(\.json)))
         let row: [Cell] = [.text(id), .integer(objects), .size(bytes), found]
-        context.output.print(Table(["id", "objects", "size", "problems"], rows: [row]))
+        context.output.print(Table(["id", "objects", "size", ReleasedKey.errors], rows: [row]))
         guard defects.isEmpty else {
             throw CommandError(
                 "recovery point \(id) has \(counted(defects.count, "missing or damaged object"))",

@@ -30,10 +30,10 @@ struct HealthCommand: Command {
             guard let grouped else { return details.text }
             var head = details
             head.tables = []
-            let issues = grouped["problems"]?.arrayValue ?? []
-            let unlisted = (grouped["problem_count"]?.integerValue ?? 0) - Int64(issues.count)
-            var blocks = [head.text] + issues.map { Self.text(of: $0, as: "problem") }
-            if unlisted > 0 { blocks.append("and \(counted(unlisted, "more problem"))\n") }
+            let issues = grouped["errors"]?.arrayValue ?? []
+            let unlisted = (grouped["error_count"]?.integerValue ?? 0) - Int64(issues.count)
+            var blocks = [head.text] + issues.map { Self.text(of: $0, as: "error") }
+            if unlisted > 0 { blocks.append("and \(counted(unlisted, "more error"))\n") }
             blocks += (grouped["warnings"]?.arrayValue ?? []).map {
                 Self.text(of: $0, as: "warning")
             }
@@ -121,14 +121,14 @@ struct HealthCommand: Command {
         // A node of 0.3.0 does not group by cause.
         let grouped = document.json["grouped"]
         let summary =
-            grouped?["problem_count"]?.text
+            grouped?["error_count"]?.text
             ?? found.map { "\($0.value.text) \($0.name)" }.joined(separator: ", ")
         var details = Details(
             [
                 "healthy": .bool(isHealthy),
                 "nodes_up": .nodes(cluster.members.filter { $0.state == .up }.map(\.id)),
                 "metadata_leader": .integer(cluster.metadataLeader),
-                "problems": Cell(text: found.isEmpty ? "none" : summary, json: counts),
+                ReleasedKey.errors: Cell(text: found.isEmpty ? "none" : summary, json: counts),
             ]
         )
         // The table format shows the causes in place of the reasons; a node of 0.2.0 has only

@@ -85,7 +85,10 @@ enum LinkStatus: Command {
                 "last_contact": .time(milliseconds: link.json["last_contact_ms"]?.integerValue),
             ],
             tables: [
-                "problems": Table(["problem"], rows: link.issues.map { [.text($0)] }),
+                ReleasedKey.errors: Table(
+                    [ReleasedKey.error],
+                    rows: link.issues.map { [.text($0)] }
+                ),
                 "topics": Table(["topic", "state", "partitions", "lag", "error"], rows: rows),
             ]
         )

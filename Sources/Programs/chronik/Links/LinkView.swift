@@ -52,7 +52,9 @@ struct LinkView {
         json = document.json
         (name, state) = (try document.text("name"), try document.text("state"))
         sourceClusterID = try document.text("source_cluster_id")
-        (bootstrap, issues) = (try document.texts("bootstrap"), try document.texts("problems"))
+        (bootstrap, issues) = (
+            try document.texts("bootstrap"), try document.texts(ReleasedKey.errors)
+        )
         topics = try document.list("topics").map {
             Topic(
                 name: try $0.text("name"),

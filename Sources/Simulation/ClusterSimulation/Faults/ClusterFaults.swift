@@ -135,7 +135,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("one-way", .oneWay), ("pauses", .pauses), ("kills", .kills),
         ("power-cuts", .powerCuts), ("blackouts", .blackouts), ("restarts", .restarts),
         ("sync-errors", .syncErrors), ("full-disks", .fullDisks), ("damage", .damage),
-        ("wipes", .wipes), ("clocks", .clocks), ("upsets", .targeted),
+        ("wipes", .wipes), ("clocks", .clocks), ("targeted", .targeted),
         ("slow-links", .slowLinks),
         ("empty-disks", .emptyDisks), ("damaged-survivors", .damagedSurvivors),
         ("losses", .losses), ("drift", .drift), ("read-errors", .readErrors),
@@ -162,7 +162,9 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         default:
             self = []
             for word in text.split(separator: ",", omittingEmptySubsequences: false) {
-                guard let found = Self.names.first(where: { $0.name == word }) else { return nil }
+                // The released name of the targeted faults is still accepted.
+                let name = word == "upsets" ? "targeted" : word
+                guard let found = Self.names.first(where: { $0.name == name }) else { return nil }
                 insert(found.fault)
             }
         }

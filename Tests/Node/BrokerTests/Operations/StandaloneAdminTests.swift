@@ -90,6 +90,10 @@ import Testing
         await ask(second) { await $0.sampleMetrics() }
         let text = second.node.metrics.prometheusText()
         #expect(text.contains("\nchronik_leaderless_partitions 1\n"))
+        let activeGroups = ["chronik_raft_active_groups", "chronik_raft_awake_groups"].map { name in
+            text.split(separator: "\n").first { $0.hasPrefix(name) }?.dropFirst(name.count)
+        }
+        #expect(activeGroups[0] != nil && activeGroups[0] == activeGroups[1])
         try await second.stop()
     }
 }

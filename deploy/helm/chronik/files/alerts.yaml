@@ -222,8 +222,8 @@ groups:
           summary: "Link {{ $labels.link }} copies more slowly than its source is written."
           remedy: "Raise its throttle, or check the network and the disks."
 
-      - alert: ChronikLinkProblems
-        expr: max by (job, link) (chronik_link_problems) > 0
+      - alert: ChronikLinkIssues
+        expr: max by (job, link) (chronik_link_issues) > 0
         for: 15m
         labels:
           severity: warning
