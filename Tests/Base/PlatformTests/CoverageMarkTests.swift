@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 @Suite struct CoverageMarkTests {
-    @Test func `who watches marks hears of those of its own thread`() {
+    @Test func `a watcher is notified of the marks of its own thread`() {
         let watched = CoverageMark("watched")
         let recorder = Mutex<[UInt64]>([])
         CoverageMark.startCounting()

@@ -98,10 +98,10 @@ import Testing
     mutating func `an unresponsive broker is fenced once, and comes back with its heartbeats`() {
         #expect(cluster.silence(2) == 1 && cluster.silence(2) == 0)
         #expect(cluster.image.broker(2)?.isFenced == true)
-        #expect(cluster.hear(2, run: 7) == 0)
-        #expect(cluster.hear(2) == 1 && cluster.hear(2) == 0)
+        #expect(cluster.unfence(2, run: 7) == 0)
+        #expect(cluster.unfence(2) == 1 && cluster.unfence(2) == 0)
         #expect(cluster.image.broker(2)?.isUsable == true)
-        #expect(cluster.silence(9) == 0 && cluster.hear(9) == 0)
+        #expect(cluster.silence(9) == 0 && cluster.unfence(9) == 0)
     }
 
     @Test mutating func `a fence for an earlier registration does not hold the next one`() {
@@ -116,7 +116,7 @@ import Testing
         #expect(cluster.run(.stopBroker(id: 2, epoch: 9)).code == .staleBrokerEpoch)
         #expect(cluster.run(.stopBroker(id: 2, epoch: 2)).code == ErrorCode.none)
         cluster.silence(2)
-        cluster.hear(2)
+        cluster.unfence(2)
         #expect(cluster.image.broker(2)?.isUsable == false)
         #expect(register(Cluster.broker(2, run: 1)) == .brokerEpoch(4))
         #expect(cluster.image.broker(2)?.isUsable == true)
@@ -164,7 +164,7 @@ import Testing
         let disk = Cluster.broker(2).directoryID
         #expect(cluster.run(.replaceBroker(id: 2, directoryID: disk)).code == ErrorCode.none)
         #expect(cluster.image.broker(2)?.mayBeReplaced == true)
-        cluster.hear(2)
+        cluster.unfence(2)
         #expect(cluster.image.broker(2)?.mayBeReplaced == false)
     }
 }

@@ -61,7 +61,7 @@ import Testing
         cluster.silence(2)
         #expect(view?.leader == -1 && view?.inSync == [1, 3] && view?.offline == [2])
         #expect(view?.replicas == [1, 2, 3])
-        cluster.hear(2)
+        cluster.unfence(2)
         #expect(view?.leader == 2 && view?.offline == [])
     }
 

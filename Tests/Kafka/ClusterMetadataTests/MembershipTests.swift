@@ -45,7 +45,7 @@ import Testing
         cluster.silence(1)
         cluster.silence(2)
         #expect(!set(4, .leaving, in: &cluster))
-        cluster.hear(2)
+        cluster.unfence(2)
         #expect(set(4, .leaving, in: &cluster) && !set(4, .active, in: &cluster))
         let joint = GroupMembers(voters: [1, 2, 3], outgoing: [1, 2, 3, 4])
         let early = cluster.controller.decide {

@@ -29,7 +29,7 @@ import Testing
         #expect(coordinator.log.count == written && coordinator.shareCalls.isEmpty)
     }
 
-    @Test func `no leader hears of an intent that is not committed`() throws {
+    @Test func `no leader learns of an intent that is not committed`() throws {
         coordinator.commitsAtOnce = false
         let token = coordinator.resetShares([0: 5])
         #expect(coordinator.shareCalls.isEmpty)

@@ -237,7 +237,7 @@ import Testing
         #expect(try start().commit == LogIndex(1))
     }
 
-    @Test func `a leader of an earlier term hears of it from those that cannot campaign`() throws {
+    @Test func `a leader of an earlier term learns of it from those that cannot campaign`() throws {
         let cluster = try SimulatedCluster(voters: 1, learners: 1) { configuration in
             configuration.preVote = false
             configuration.checkQuorum = false
@@ -290,18 +290,18 @@ import Testing
         cluster.elect(1)
         cluster.heal()
         let term = cluster.node(1).term
-        func hear(_ body: Message.Body) -> Int {
+        func receive(_ body: Message.Body) -> Int {
             let message = Message(from: ReplicaID(2), to: ReplicaID(1), term: term, body: body)
             cluster.network.removeAll()
             cluster.with(1) { try? $0.step(message) }
             return cluster.network.count { $0.to == ReplicaID(2) }
         }
         // It counts on three entries of 2, which has lost one of them: it looks again, once.
-        #expect(hear(.appendResponse(Message.AppendResponse(index: LogIndex(3)))) >= 0)
-        #expect(hear(.lostEntries(last: LogIndex(2))) == 1)
+        #expect(receive(.appendResponse(Message.AppendResponse(index: LogIndex(3)))) >= 0)
+        #expect(receive(.lostEntries(last: LogIndex(2))) == 1)
         // The leader counts on no entries here. If it probed again with every response, each of
         // which brings two more, the messages would double without end.
-        #expect(hear(.lostEntries(last: LogIndex(2))) == 0)
+        #expect(receive(.lostEntries(last: LogIndex(2))) == 0)
         #expect(cluster.invariants.violations == [])
     }
 
@@ -381,7 +381,7 @@ import Testing
         #expect(!node.isCatchingUp && node.membership.voters == [ReplicaID(2)])
     }
 
-    @Test func `a candidate of an earlier term hears of the term it has missed`() throws {
+    @Test func `a candidate of an earlier term learns of the term it has missed`() throws {
         // 2 still uses a voter set without 4: it campaigns in vain, and 4 receives none of that.
         // But 4 needs its vote, and always asks for it in a term that has passed.
         func start(_ id: UInt64, voters: [UInt64], term: UInt64, last: UInt64) throws -> RaftNode {

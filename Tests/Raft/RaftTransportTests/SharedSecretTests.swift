@@ -31,7 +31,7 @@ extension Simulations {
                 (required("old", "new"), required("new")),
             ] as [(SharedSecret?, SharedSecret)]
         )
-        func `nodes one rolling restart apart hear each other`(
+        func `nodes one rolling restart apart reach each other`(
             _ before: SharedSecret?,
             _ after: SharedSecret
         ) {

@@ -34,9 +34,9 @@ import Testing
             try second.check(called, isOf: ReplicaID(1))
             try await caller.say("ping")
             #expect(try await called.peek() == UInt8(ascii: "p"))
-            #expect(try await called.hear(4) == "ping")
+            #expect(try await called.receiveText(4) == "ping")
             try await called.say("pong")
-            #expect(try await caller.hear(4) == "pong")
+            #expect(try await caller.receiveText(4) == "pong")
         }
     }
 
@@ -54,7 +54,7 @@ import Testing
         try await meet(foreign, ours) { pair, _ in
             let caller = try pair.caller.get()
             do {
-                _ = try await caller.hear(1)
+                _ = try await caller.receiveText(1)
                 Issue.record("the caller is not notified")
             } catch NetworkError.refused(_, let said) {
                 #expect(said == "TLS: tlsv1 alert unknown ca")

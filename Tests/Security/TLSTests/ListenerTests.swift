@@ -119,7 +119,7 @@ extension Machine {
         try await connect { ends in
             try await ends.client.say("last")
             ends.plainClient.close()
-            let recorder = try await ends.server.hear(10)
+            let recorder = try await ends.server.receiveText(10)
             #expect(recorder == "last")
             let next = try await ends.server.peek()
             #expect(next == nil)
@@ -156,7 +156,7 @@ extension Machine {
     @Test func `a short response leaves without a wait`() async throws {
         try await connect { ends in
             #expect(ends.server.writeNow(ByteSlice("response")) == 8)
-            let recorder = try await ends.client.hear(8)
+            let recorder = try await ends.client.receiveText(8)
             #expect(recorder == "response")
         }
     }

@@ -68,7 +68,7 @@ import Testing
                 let pair = try await Pair.connect(one, two)
                 defer { pair.close() }
                 try await pair.caller.get().say("ping")
-                #expect(try await pair.called.get().hear(4) == "ping")
+                #expect(try await pair.called.get().receiveText(4) == "ping")
             }
             // Trusting an intermediate is not trusting its root.
             let pair = try await Pair.connect(sibling, trustingMiddle)
@@ -100,7 +100,7 @@ import Testing
             let pair = try await Pair.connect(one, two)
             defer { pair.close() }
             try await pair.caller.get().say("ping")
-            #expect(try await pair.called.get().hear(4) == "ping")
+            #expect(try await pair.called.get().receiveText(4) == "ping")
         }
         withExtendedLifetime(other) {}
     }

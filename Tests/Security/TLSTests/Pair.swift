@@ -83,7 +83,7 @@ struct Pair: Sendable {
             Task.immediate(executorPreference: Machine.loop) {
                 if case .success(let called) = await accepting.value { called.close() }
             }
-            if case .success(let caller) = caller { _ = try? await caller.hear(1) }
+            if case .success(let caller) = caller { _ = try? await caller.receiveText(1) }
             plainCaller.close()
             return await called.failure
         }
@@ -126,7 +126,7 @@ extension Socket {
 
     func say(_ text: String) async throws { try await write(ByteRope(ByteSlice(text))) }
 
-    func hear(_ count: Int) async throws -> String {
+    func receiveText(_ count: Int) async throws -> String {
         String(decoding: try await read(count), as: UTF8.self)
     }
 }

@@ -65,7 +65,7 @@ import Testing
             try await called.write(ByteRope(ByteSlice(text)))
             #expect(try await caller.read(text.count) == text)
             try await caller.say("thanks")
-            #expect(try await called.hear(6) == "thanks")
+            #expect(try await called.receiveText(6) == "thanks")
         }
     }
 
@@ -82,7 +82,7 @@ import Testing
                 try await called.say("k")
             }
             let reader = Task.immediate(executorPreference: Machine.loop) {
-                try await caller.hear(400)
+                try await caller.receiveText(400)
             }
             while !gate.holdsWriter { await Task.yield() }
             let writer = Task.immediate(executorPreference: Machine.loop) {
@@ -91,7 +91,7 @@ import Testing
             gate.open()
             try await writer.value
             #expect(try await reader.value == String(repeating: "k", count: 400))
-            #expect(try await called.hear(8) == "and this")
+            #expect(try await called.receiveText(8) == "and this")
         }
     }
 
@@ -100,10 +100,10 @@ import Testing
             let speaker = try #require(caller as? TLSSocket)
             try await caller.say("last words")
             speaker.sendCloseNotify()
-            #expect(try await called.hear(100) == "last words")
+            #expect(try await called.receiveText(100) == "last words")
             #expect(try await called.peek() == nil)
             try await called.say("amen")
-            #expect(try await caller.hear(4) == "amen")
+            #expect(try await caller.receiveText(4) == "amen")
             await #expect(throws: NetworkError.closed) { try await caller.say("more") }
         }
     }
@@ -112,9 +112,9 @@ import Testing
         try await meet { caller, called, pair in
             try await caller.say("half a")
             pair.plainCaller.close()
-            #expect(try await called.hear(6) == "half a")
-            await #expect(throws: NetworkError.closed) { try await called.hear(1) }
-            await #expect(throws: NetworkError.closed) { try await called.hear(1) }
+            #expect(try await called.receiveText(6) == "half a")
+            await #expect(throws: NetworkError.closed) { try await called.receiveText(1) }
+            await #expect(throws: NetworkError.closed) { try await called.receiveText(1) }
         }
     }
 
@@ -123,22 +123,22 @@ import Testing
             try await pair.plainCaller.write(
                 ByteRope(ByteSlice([0x17, 3, 3, 0, 32] + [UInt8](repeating: 9, count: 32)))
             )
-            await #expect(throws: NetworkError.self) { try await called.hear(1) }
-            await #expect(throws: NetworkError.closed) { try await called.hear(1) }
+            await #expect(throws: NetworkError.self) { try await called.receiveText(1) }
+            await #expect(throws: NetworkError.closed) { try await called.receiveText(1) }
             await #expect(throws: NetworkError.closed) { try await called.say("hello?") }
-            await #expect(throws: NetworkError.self) { try await caller.hear(1) }
+            await #expect(throws: NetworkError.self) { try await caller.receiveText(1) }
         }
     }
 
     @Test func `closing wakes whoever waits, and can be done twice`() async throws {
         try await meet { caller, called, _ in
             let reader = Task.immediate(executorPreference: Machine.loop) {
-                await Result(catching: { try await caller.hear(1) })
+                await Result(catching: { try await caller.receiveText(1) })
             }
             caller.close()
             caller.close()
             await #expect(throws: NetworkError.closed) { try await reader.value.get() }
-            let end = try await called.hear(1)
+            let end = try await called.receiveText(1)
             #expect(end.isEmpty)
         }
     }

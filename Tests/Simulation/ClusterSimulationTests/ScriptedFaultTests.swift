@@ -37,7 +37,7 @@ extension ClusterSimulationTests {
             world.expect("the node has the topic") { node.image.topic("doomed") != nil }
             world.pass(.seconds(1))
             world.begin { await $0.delete("doomed") }
-            world.expect("the node hears of the deletion") { node.image.topic("doomed") == nil }
+            world.expect("the node learns of the deletion") { node.image.topic("doomed") == nil }
             node.kill()
             world.expect("the others do") { others.allSatisfy { $0.image.topic("doomed") == nil } }
             node.start()

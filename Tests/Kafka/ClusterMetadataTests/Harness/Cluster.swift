@@ -78,7 +78,7 @@ struct Cluster {
     }
 
     @discardableResult
-    mutating func hear(_ id: Int32, run: UInt64 = 0) -> Int {
+    mutating func unfence(_ id: Int32, run: UInt64 = 0) -> Int {
         let incarnation = Self.broker(id, run: run).incarnation
         let decision = controller.decide {
             BrokerManager.unfence(id, incarnation: incarnation, in: &$0)

@@ -125,7 +125,7 @@ struct Workload {
         for _ in 0..<commands {
             switch workload.draw(10) {
             case 0: cluster.silence(Int32(workload.draw(5) + 1))
-            case 1: cluster.hear(Int32(workload.draw(5) + 1), run: UInt64(workload.draw(3)))
+            case 1: cluster.unfence(Int32(workload.draw(5) + 1), run: UInt64(workload.draw(3)))
             default: cluster.run(workload.next(for: cluster.image))
             }
         }
