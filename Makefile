@@ -132,8 +132,9 @@ test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bu
 
 # Their stages
 
-lint: setup-tests ## the layers of the modules, the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
+lint: setup-tests ## the layers of the modules, retired words, the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
 	scripts/check-layers
+	scripts/check-words
 	scripts/check-layouts
 	scripts/lint
 	swift format lint --strict --parallel --recursive $(SOURCES)
