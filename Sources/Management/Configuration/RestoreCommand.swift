@@ -27,8 +27,9 @@ package struct RestoreCommand: Sendable {
         "Prepare an empty data directory from a recovery point.",
         details: """
             Run it for each node of the new cluster, with the same point, and start the nodes with
-            object.store.url = URL. The command only reads the object store; the nodes take its
-            prefix over when they start.
+            object.store.url = URL. The command only reads the object store. The new cluster takes
+            the prefix over when you run `chronik backup take-over`, or after its predecessor has
+            been inactive for object.store.takeover.silence.ms.
 
             Exit codes: 0 done; 1 failed; 78 invalid options.
             """,
