@@ -35,8 +35,8 @@ package enum ExactJSON: Sendable {
                 case json_error_invalid_utf8: "invalid UTF-8"
                 default: "invalid JSON"
                 }
-            let place = "line \(max(1, error.line)), column \(max(1, error.column))"
-            throw JSONReader.Failure(reason: "\(failure) at \(place)")
+            let location = "line \(max(1, error.line)), column \(max(1, error.column))"
+            throw JSONReader.Failure(reason: "\(failure) at \(location)")
         }
         defer { json_decref(root) }
         self.init(root, numbers: &numbers)
@@ -55,8 +55,8 @@ package enum ExactJSON: Sendable {
             }
             self = .object(members)
         case JSON_ARRAY:
-            let places = 0..<json_array_size(node)
-            self = .array(places.map { ExactJSON(json_array_get(node, $0), numbers: &numbers) })
+            let indices = 0..<json_array_size(node)
+            self = .array(indices.map { ExactJSON(json_array_get(node, $0), numbers: &numbers) })
         case JSON_STRING:
             let count = json_string_length(node)
             let bytes = UnsafeRawBufferPointer(start: json_string_value(node), count: count)

@@ -87,12 +87,12 @@ package struct ProtobufReader {
 
     package mutating func varint() throws(ProtobufError) -> UInt64 {
         var value: UInt64 = 0
-        for place in 0..<10 {
+        for index in 0..<10 {
             guard offset < bytes.count else { throw .truncated }
             let byte = bytes[offset]
             offset += 1
-            if place == 9 && byte > 1 { throw .overlongVarint }
-            value |= UInt64(byte & 0x7f) << UInt64(7 * place)
+            if index == 9 && byte > 1 { throw .overlongVarint }
+            value |= UInt64(byte & 0x7f) << UInt64(7 * index)
             if byte & 0x80 == 0 { return value }
         }
         throw .overlongVarint

@@ -63,8 +63,8 @@ extension MetadataImage {
 
     private mutating func put(_ broker: Broker) {
         brokers.removeAll { $0.id == broker.id }
-        let place = brokers.firstIndex { $0.id > broker.id } ?? brokers.endIndex
-        brokers.insert(broker, at: place)
+        let index = brokers.firstIndex { $0.id > broker.id } ?? brokers.endIndex
+        brokers.insert(broker, at: index)
     }
 
     private mutating func modifyBroker(
@@ -72,10 +72,10 @@ extension MetadataImage {
         _ epoch: Int64,
         _ change: (inout Broker) -> Void
     ) {
-        guard let place = brokers.firstIndex(where: { $0.id == id && $0.epoch == epoch }) else {
+        guard let index = brokers.firstIndex(where: { $0.id == id && $0.epoch == epoch }) else {
             return
         }
-        change(&brokers[place])
+        change(&brokers[index])
     }
 
     /// Renews the replicas of a broker that has returned without its acknowledged entries and

@@ -61,7 +61,7 @@ package struct MetadataImage: Sendable {
     /// Maps the id of an uncompacted copy to the id of the topic that it follows.
     private(set) var copySources = PersistentMap<KafkaUUID, KafkaUUID>()
     package private(set) var undo = UndoState()
-    package private(set) var groups = PersistentMap<UInt64, PartitionPlace>()
+    package private(set) var groups = PersistentMap<UInt64, PartitionKey>()
     /// The names with a dot or an underscore, keyed by their form in Kafka's metrics.
     private var foldedNames = PersistentMap<String, String>()
     private(set) var epochFloors = EpochFloors()
@@ -151,11 +151,11 @@ package struct MetadataImage: Sendable {
     /// The Raft groups of all partitions, ordered by topic.
     package var allGroups: [UInt64] { storedTopics.flatMap { $0.partitions.map(\.groupID) } }
 
-    package func partition(_ place: PartitionPlace) -> Partition? {
-        guard let topic = topics[place.topic], topic.id == place.topicID,
-            Int(place.index) < topic.partitions.count
+    package func partition(_ id: PartitionKey) -> Partition? {
+        guard let topic = topics[id.topic], topic.id == id.topicID,
+            Int(id.index) < topic.partitions.count
         else { return nil }
-        return topic.partitions[Int(place.index)]
+        return topic.partitions[Int(id.index)]
     }
 
     package func partition(ofGroup groupID: UInt64) -> Partition? {
@@ -276,7 +276,7 @@ package struct MetadataImage: Sendable {
         }
         put(topic)
         for partition in topic.partitions {
-            groups[partition.groupID] = PartitionPlace(
+            groups[partition.groupID] = PartitionKey(
                 topicID: id,
                 topic: name,
                 index: partition.index
@@ -358,7 +358,7 @@ package struct MetadataImage: Sendable {
             topics[name]?.partitions.count == Int(partition.index)
         else { return }
         topics.modify(name) { $0.partitions.append(partition) }
-        groups[partition.groupID] = PartitionPlace(
+        groups[partition.groupID] = PartitionKey(
             topicID: topicID,
             topic: name,
             index: partition.index
@@ -386,8 +386,8 @@ package struct MetadataImage: Sendable {
         ofGroup groupID: UInt64,
         _ change: (inout Partition) -> Result
     ) -> Result? {
-        guard let place = groups[groupID] else { return nil }
-        return topics.modify(place.topic) { change(&$0.partitions[Int(place.index)]) }
+        guard let partition = groups[groupID] else { return nil }
+        return topics.modify(partition.topic) { change(&$0.partitions[Int(partition.index)]) }
     }
 
     private mutating func replay(_ report: GroupLeadership) {

@@ -163,7 +163,7 @@ extension MetadataImage {
     }
 
     /// The topic and partition that a Raft group replicates.
-    package struct PartitionPlace: Sendable, Hashable {
+    package struct PartitionKey: Sendable, Hashable {
         package let topicID: KafkaUUID
         package let topic: String
         package let index: Int32

@@ -92,10 +92,10 @@ package struct MetadataSnapshotWriter: Sendable {
             case .cluster:
                 pending = clusterRecords().reversed()
                 stage = names.isEmpty ? .done : .topic(0)
-            case .topic(let place):
-                guard let topic = image.storedTopic(names[place]) else {
+            case .topic(let position):
+                guard let topic = image.storedTopic(names[position]) else {
                     preconditionFailure(
-                        "no topic '\(names[place])' in an image that does not change"
+                        "no topic '\(names[position])' in an image that does not change"
                     )
                 }
                 if partition == 0 {
@@ -124,7 +124,7 @@ package struct MetadataSnapshotWriter: Sendable {
                 partition = end
                 if end < topic.partitions.count { continue }
                 partition = 0
-                stage = place + 1 < names.count ? .topic(place + 1) : .done
+                stage = position + 1 < names.count ? .topic(position + 1) : .done
             case .done: return nil
             }
         }

@@ -38,9 +38,9 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
 
     /// Calls `body` for every partition that differs from the one in an older list.
     package func forEachDifference(from old: Self, _ body: (_ old: Element?, Element?) -> Void) {
-        for place in 0..<Swift.max(pieces.count, old.pieces.count) {
-            let before = place < old.pieces.count ? old.pieces[place] : []
-            let after = place < pieces.count ? pieces[place] : []
+        for position in 0..<Swift.max(pieces.count, old.pieces.count) {
+            let before = position < old.pieces.count ? old.pieces[position] : []
+            let after = position < pieces.count ? pieces[position] : []
             if Self.isShared(before, after) { continue }
             for index in 0..<Swift.max(before.count, after.count) {
                 let left = index < before.count ? before[index] : nil

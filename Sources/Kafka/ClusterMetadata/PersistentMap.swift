@@ -29,8 +29,8 @@ package struct PersistentMap<Key: Hashable & Sendable, Value: Sendable>: Sendabl
     func find(_ key: Key, hash: UInt) -> Value? {
         guard var node = root else { return nil }
         var hash = hash
-        while let place = node.place(of: hash) {
-            switch node.slots[place] {
+        while let index = node.slotIndex(of: hash) {
+            switch node.slots[index] {
             case .entry(let leaf): return leaf.key == key ? leaf.value : nil
             case .child(let child):
                 node = child
@@ -158,41 +158,41 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
     static func bit(_ hash: UInt) -> UInt32 { 1 << UInt32(truncatingIfNeeded: hash & 31) }
 
     @inlinable
-    func place(of hash: UInt) -> Int? {
+    func slotIndex(of hash: UInt) -> Int? {
         let bit = Self.bit(hash)
         return bitmap & bit == 0 ? nil : (bitmap & (bit - 1)).nonzeroBitCount
     }
 
     /// Whether the key is new.
     func insert(_ leaf: Leaf, hash: UInt, level: Int) -> Bool {
-        guard let place = place(of: hash) else {
+        guard let index = slotIndex(of: hash) else {
             let bit = Self.bit(hash)
             slots.insert(.entry(leaf), at: (bitmap & (bit - 1)).nonzeroBitCount)
             bitmap |= bit
             return true
         }
-        let slot = slots[place]
-        slots[place] = .taken
+        let slot = slots[index]
+        slots[index] = .taken
         switch consume slot {
         case .entry(let old):
             if old.key == leaf.key {
-                slots[place] = .entry(leaf)
+                slots[index] = .entry(leaf)
                 return false
             }
             if level == Self.lastLevel {
-                slots[place] = .collision([(old.key, old.value), (leaf.key, leaf.value)])
+                slots[index] = .collision([(old.key, old.value), (leaf.key, leaf.value)])
                 return true
             }
             let child = TrieNode()
             let oldHash = UInt(bitPattern: old.key.hashValue) >> UInt(5 * (level + 1))
             _ = child.insert(old, hash: oldHash, level: level + 1)
             _ = child.insert(leaf, hash: hash >> 5, level: level + 1)
-            slots[place] = .child(child)
+            slots[index] = .child(child)
             return true
         case .child(var child):
             if !isKnownUniquelyReferenced(&child) { child = child.copy() }
             let isNew = child.insert(leaf, hash: hash >> 5, level: level + 1)
-            slots[place] = .child(child)
+            slots[index] = .child(child)
             return isNew
         case .collision(var entries):
             let known = entries.firstIndex { $0.key == leaf.key }
@@ -201,7 +201,7 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
             } else {
                 entries.append((leaf.key, leaf.value))
             }
-            slots[place] = .collision(entries)
+            slots[index] = .collision(entries)
             return known == nil
         case .taken: preconditionFailure("a slot taken out was not put back")
         }
@@ -209,57 +209,57 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
 
     /// The key must be present.
     func remove(_ key: Key, hash: UInt) {
-        guard let place = place(of: hash) else { preconditionFailure("no slot for the key") }
-        let slot = slots[place]
-        slots[place] = .taken
+        guard let index = slotIndex(of: hash) else { preconditionFailure("no slot for the key") }
+        let slot = slots[index]
+        slots[index] = .taken
         switch consume slot {
-        case .entry: dropSlot(place, hash)
+        case .entry: dropSlot(index, hash)
         case .child(var child):
             if !isKnownUniquelyReferenced(&child) { child = child.copy() }
             child.remove(key, hash: hash >> 5)
             if child.slots.isEmpty {
-                dropSlot(place, hash)
+                dropSlot(index, hash)
             } else if child.slots.count == 1, case .entry(let leaf) = child.slots[0] {
-                slots[place] = .entry(leaf)
+                slots[index] = .entry(leaf)
             } else {
-                slots[place] = .child(child)
+                slots[index] = .child(child)
             }
         case .collision(var entries):
             entries.removeAll { $0.key == key }
-            slots[place] =
+            slots[index] =
                 entries.count == 1
                 ? .entry(Leaf(entries[0].key, entries[0].value)) : .collision(entries)
         case .taken: preconditionFailure("a slot taken out was not put back")
         }
     }
 
-    private func dropSlot(_ place: Int, _ hash: UInt) {
-        slots.remove(at: place)
+    private func dropSlot(_ index: Int, _ hash: UInt) {
+        slots.remove(at: index)
         bitmap &= ~Self.bit(hash)
     }
 
     /// The key must be present.
     func modify<Result>(_ key: Key, hash: UInt, _ change: (inout Value) -> Result) -> Result {
-        guard let place = place(of: hash) else { preconditionFailure("no slot for the key") }
-        let slot = slots[place]
-        slots[place] = .taken
+        guard let index = slotIndex(of: hash) else { preconditionFailure("no slot for the key") }
+        let slot = slots[index]
+        slots[index] = .taken
         switch consume slot {
         case .entry(var leaf):
             if !isKnownUniquelyReferenced(&leaf) { leaf = Leaf(leaf.key, leaf.value) }
             let result = change(&leaf.value)
-            slots[place] = .entry(leaf)
+            slots[index] = .entry(leaf)
             return result
         case .child(var child):
             if !isKnownUniquelyReferenced(&child) { child = child.copy() }
             let result = child.modify(key, hash: hash >> 5, change)
-            slots[place] = .child(child)
+            slots[index] = .child(child)
             return result
         case .collision(var entries):
             guard let known = entries.firstIndex(where: { $0.key == key }) else {
                 preconditionFailure("no entry for the key")
             }
             let result = change(&entries[known].value)
-            slots[place] = .collision(entries)
+            slots[index] = .collision(entries)
             return result
         case .taken: preconditionFailure("a slot taken out was not put back")
         }
@@ -290,8 +290,8 @@ final class TrieNode<Key: Hashable & Sendable, Value: Sendable>: @unchecked Send
         while rest != 0 {
             let bit = UInt(rest.trailingZeroBitCount)
             rest &= rest - 1
-            let before = old.flatMap { node in node.place(of: bit).map { node.slots[$0] } }
-            let after = new.flatMap { node in node.place(of: bit).map { node.slots[$0] } }
+            let before = old.flatMap { node in node.slotIndex(of: bit).map { node.slots[$0] } }
+            let after = new.flatMap { node in node.slotIndex(of: bit).map { node.slots[$0] } }
             compareSlots(before, after, body)
         }
     }

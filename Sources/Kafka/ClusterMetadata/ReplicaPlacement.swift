@@ -61,12 +61,12 @@ package struct ReplicaPlacement {
             )
         }
         for partition in topic {
-            for (place, replica) in partition.replicas.enumerated() {
+            for (position, replica) in partition.replicas.enumerated() {
                 guard let index = candidates.firstIndex(where: { $0.id == replica }) else {
                     continue
                 }
                 candidates[index].share.replicas += 1
-                if place == 0 { candidates[index].share.preferred += 1 }
+                if position == 0 { candidates[index].share.preferred += 1 }
             }
         }
     }
@@ -80,10 +80,10 @@ package struct ReplicaPlacement {
             }
             chosen.append(best)
         }
-        for (place, index) in chosen.enumerated() {
+        for (position, index) in chosen.enumerated() {
             candidates[index].share.replicas += 1
             candidates[index].load.replicas += 1
-            if place > 0 { continue }
+            if position > 0 { continue }
             candidates[index].share.preferred += 1
             candidates[index].load.preferred += 1
         }
@@ -91,12 +91,12 @@ package struct ReplicaPlacement {
     }
 
     private func best(beside chosen: [Int], index: Int32) -> Int? {
-        var best: (place: Int, cost: Cost)?
-        for place in candidates.indices where !chosen.contains(place) {
-            let cost = cost(of: candidates[place], beside: chosen, index: index)
-            if best.map({ cost < $0.cost }) ?? true { best = (place, cost) }
+        var best: (position: Int, cost: Cost)?
+        for position in candidates.indices where !chosen.contains(position) {
+            let cost = cost(of: candidates[position], beside: chosen, index: index)
+            if best.map({ cost < $0.cost }) ?? true { best = (position, cost) }
         }
-        return best?.place
+        return best?.position
     }
 
     /// Compared lexicographically, field by field.

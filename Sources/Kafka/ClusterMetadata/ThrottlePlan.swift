@@ -35,8 +35,8 @@ package struct ThrottlePlan: Sendable, Equatable {
         var lists: [String: (leaders: ReplicaList, followers: ReplicaList)] = [:]
         var senders: [Int32: Set<Int32>] = [:]
         for group in groups {
-            guard let place = image.groups[group], let topic = image.storedTopic(place.topic),
-                let partition = image.partition(place)
+            guard let id = image.groups[group], let topic = image.storedTopic(id.topic),
+                let partition = image.partition(id)
             else { continue }
             let listed =
                 lists[topic.name] ?? (

@@ -113,15 +113,15 @@ package struct UserTable: Sendable {
         if users[name] == nil { creations += 1 }
         let serial = users[name]?.serial ?? creations
         users[name] = kept.isEmpty ? nil : User(name: name, credentials: kept, serial: serial)
-        if kept.isEmpty, let place = place(ofMark: name) { marks[place].isSuperUser = false }
+        if kept.isEmpty, let index = index(ofMark: name) { marks[index].isSuperUser = false }
     }
 
     mutating func mark(_ name: String, isSuperUser: Bool) {
         let mark = BootstrapMark(name: name, isSuperUser: isSuperUser && users[name] != nil)
-        if let place = place(ofMark: name) { marks[place] = mark } else { marks.append(mark) }
+        if let index = index(ofMark: name) { marks[index] = mark } else { marks.append(mark) }
     }
 
-    func mark(of name: String) -> Bool? { place(ofMark: name).map { marks[$0].isSuperUser } }
+    func mark(of name: String) -> Bool? { index(ofMark: name).map { marks[$0].isSuperUser } }
 
     private mutating func count(_ credential: ScramCredential?, by change: Int) {
         guard let shape = credential.map(Shape.init) else { return }
@@ -129,7 +129,7 @@ package struct UserTable: Sendable {
         shapes[shape] = count > 0 ? count : nil
     }
 
-    private func place(ofMark name: String) -> Int? {
+    private func index(ofMark name: String) -> Int? {
         marks.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
     }
 }

@@ -2,7 +2,7 @@
 package struct OffsetBounds: Sendable, Equatable {
     package let start: Int64
     package let end: Int64
-    /// The offset of the first record at or after a target's time, if there is one.
+    /// The offset of the first record at or after a target's time; otherwise `nil` or the end.
     package var atTime: Int64?
 
     package init(start: Int64, end: Int64, atTime: Int64? = nil) {

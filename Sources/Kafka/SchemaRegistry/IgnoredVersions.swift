@@ -18,7 +18,7 @@ struct IgnoredVersions {
     subscript(subject: String) -> [Entry] { bySubject[subject] ?? [] }
 
     mutating func insert(_ entry: Entry) {
-        bySubject[entry.version.place.subject, default: []].append(entry)
+        bySubject[entry.version.subjectVersion.subject, default: []].append(entry)
         byteCount += entry.version.byteCount
     }
 

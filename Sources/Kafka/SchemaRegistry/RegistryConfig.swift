@@ -209,7 +209,7 @@ extension RegistrySettings {
         guard let scope, state.aliases[scope] != target else { return }
         guard
             state.versions(of: scope, withDeleted: true).allSatisfy({
-                state.referrers[$0.place] == nil
+                state.referrers[$0.subjectVersion] == nil
             })
         else {
             throw RegistryError(

@@ -147,8 +147,8 @@ package final class RegistryCore {
         let version = found.version
         return ResolvedSchema(
             id: version.id,
-            subject: version.place.subject,
-            version: version.place.version,
+            subject: version.subjectVersion.subject,
+            version: version.subjectVersion.version,
             schema: try index.derive("schema", from: version.content, in: state) { $0 }
         )
     }
@@ -199,7 +199,8 @@ package final class RegistryCore {
         case .versions(let subject): response = try queries.listings.versions(of: subject)
         case .latestWithMetadata(let subject):
             response = try queries.latestWithMetadata(of: subject)
-        case .version(let place, let part): response = try queries.version(place, part)
+        case .version(let subjectVersion, let part):
+            response = try queries.version(subjectVersion, part)
         case .lookUp(let subject):
             response = .object(try queries.members(of: registration.lookUp(in: subject)))
         case .test(let subject, let version): response = try registration.test(subject, version)
@@ -207,12 +208,12 @@ package final class RegistryCore {
         case .mode(let subject): response = try settings.mode(of: subject)
         case .register(let subject):
             return try queries.formatted(registration.register(in: subject))
-        case .tag(let place): return try registration.changeTags(of: place)
+        case .tag(let subjectVersion): return try registration.changeTags(of: subjectVersion)
         case .setConfig(let subject): return try adding(settings.setConfig(of: subject))
         case .setMode(let subject): return try adding(settings.setMode(of: subject))
         case .deleteContext(let context): return try contexts.delete(context)
         case .deleteSubject(let subject): return try deletion.delete(subject)
-        case .deleteVersion(let place): return try deletion.delete(place)
+        case .deleteVersion(let subjectVersion): return try deletion.delete(subjectVersion)
         case .deleteConfig(let subject): return try settings.deleteConfig(of: subject)
         case .deleteMode(let subject): return try settings.deleteMode(of: subject)
         }

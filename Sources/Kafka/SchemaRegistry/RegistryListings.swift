@@ -56,7 +56,7 @@ struct RegistryListings {
         let isSigned = request.flag("deletedAsNegative")
         let listed = request.page(of: isSigned ? all : all.filter(isListed))
         return .array(
-            listed.map { .integer($0.place.version * (isSigned && $0.isDeleted ? -1 : 1)) }
+            listed.map { .integer($0.subjectVersion.version * (isSigned && $0.isDeleted ? -1 : 1)) }
         )
     }
 
@@ -98,7 +98,7 @@ struct RegistryListings {
         }
         return .array(
             page.map { version in
-                let names = aliases[version.place.subject]?.sorted().map(ExactJSON.string)
+                let names = aliases[version.subjectVersion.subject]?.sorted().map(ExactJSON.string)
                 return .object(
                     version.shownMembers + (names.map { [("aliases", .array($0))] } ?? [])
                 )

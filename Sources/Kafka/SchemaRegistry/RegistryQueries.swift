@@ -39,20 +39,20 @@ struct RegistryQueries {
     }
 
     func version(
-        _ place: SubjectVersion,
+        _ subjectVersion: SubjectVersion,
         _ part: RegistryRoute.VersionPart
     ) throws(RegistryError) -> ExactJSON {
         let withDeleted = request.flag("deleted")
         // A deleted version can be asked for its referrers, but `latest` means one that is not
         // deleted.
-        let mayBeDeleted = withDeleted || part == .referencedby && place.version != -1
-        let version = try state.find(place, withDeleted: mayBeDeleted)
+        let mayBeDeleted = withDeleted || part == .referencedby && subjectVersion.version != -1
+        let version = try state.find(subjectVersion, withDeleted: mayBeDeleted)
         switch part {
         case .whole: return .object(try members(of: version))
         case .schema: return .string(try text(of: version.content))
         case .referencedby:
-            let ids = (state.referrers[version.place] ?? []).compactMap { state[$0] }
-                .filter { (withDeleted || !$0.isDeleted) && access.sees($0.place.subject) }
+            let ids = (state.referrers[version.subjectVersion] ?? []).compactMap { state[$0] }
+                .filter { (withDeleted || !$0.isDeleted) && access.sees($0.subjectVersion.subject) }
                 .map(\.contextID)
             return .array(request.page(of: Set(ids).sorted()).map { .integer($0.id) })
         }
@@ -83,14 +83,16 @@ struct RegistryQueries {
         var seen: [StoredVersion] {
             found.holders.filter { access.sees($0.subject) }.compactMap { state[$0] }
         }
-        var listed: [SubjectVersion] { seen.filter(listings.isListed).map(\.place) }
+        var listed: [SubjectVersion] { seen.filter(listings.isListed).map(\.subjectVersion) }
         let response: ExactJSON
         switch part {
         case .whole:
             var all = try members(of: found.version)
             if subject.isEmpty { all.removeAll { $0.name == "subject" || $0.name == "version" } }
             if request.flag("fetchMaxId") {
-                all.append(("maxId", .integer(state.highestIDs[found.version.place.context])))
+                all.append(
+                    ("maxId", .integer(state.highestIDs[found.version.subjectVersion.context]))
+                )
             }
             response = .object(all)
         case .schema: response = .string(try text(of: found.version.content))
@@ -149,11 +151,12 @@ struct RegistryQueries {
             version.content.references.map { reference in
                 let (written, target) = (reference.subject, reference.target)
                 var isClear: Bool {
-                    request.context == version.place.context
+                    request.context == version.subjectVersion.context
                         || (try? lookup.subject(named: written)) == target.subject
                 }
                 // Such a client puts a name without a context into that of its URL.
-                let isElsewhere = request.context.map { $0 != version.place.context } ?? false
+                let isElsewhere =
+                    request.context.map { $0 != version.subjectVersion.context } ?? false
                 let isPlain =
                     written == target.subject
                     || request.query["referenceFormat"] != "qualified" && isClear

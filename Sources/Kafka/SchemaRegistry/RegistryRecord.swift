@@ -91,7 +91,7 @@ enum RegistryKey: Hashable {
 
     var subject: String? {
         switch self {
-        case .schema(let place): place.subject
+        case .schema(let subjectVersion): subjectVersion.subject
         case .deleteSubject(let subject): subject
         case .config(let subject), .mode(let subject), .clearSubject(let subject),
             .association(let subject):
@@ -118,8 +118,8 @@ enum RegistryKey: Hashable {
         let named = (name: "subject", value: subject.map(ExactJSON.string) ?? .null)
         let members: Members =
             switch self {
-            case .schema(let place):
-                [named, ("version", .integer(place.version)), ("magic", .integer(1))]
+            case .schema(let subjectVersion):
+                [named, ("version", .integer(subjectVersion.version)), ("magic", .integer(1))]
             case .context(let name):
                 [
                     ("tenant", .string(Self.tenant)), ("context", .string(name)),

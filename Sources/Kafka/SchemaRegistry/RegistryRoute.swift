@@ -85,10 +85,12 @@ enum RegistryRoute {
         case ("subjects", 4...5) where part(2) == "versions":
             let shown = VersionPart(rawValue: part(4))
             guard shown != nil || part(4) == "tags" else { return nil }
-            let place = try SubjectVersion(subject: subject(1), version: version(part(3)))
-            guard let shown else { return ["POST": .tag(place)] }
-            guard shown == .whole else { return ["GET": .version(place, shown)] }
-            return ["GET": .version(place, shown), "DELETE": .deleteVersion(place)]
+            let subjectVersion = try SubjectVersion(subject: subject(1), version: version(part(3)))
+            guard let shown else { return ["POST": .tag(subjectVersion)] }
+            guard shown == .whole else { return ["GET": .version(subjectVersion, shown)] }
+            return [
+                "GET": .version(subjectVersion, shown), "DELETE": .deleteVersion(subjectVersion),
+            ]
         case ("compatibility", 4...5) where part(1) == "subjects" && part(3) == "versions":
             let version = path.count == 5 ? try version(part(4)) : nil
             return ["POST": .test(try subject(2), version: version)]
@@ -180,7 +182,9 @@ enum RegistryRoute {
         case .versions(let subject), .latestWithMetadata(let subject), .lookUp(let subject),
             .register(let subject), .deleteSubject(let subject), .test(let subject, _):
             subject
-        case .version(let place, _), .tag(let place), .deleteVersion(let place): place.subject
+        case .version(let subjectVersion, _), .tag(let subjectVersion),
+            .deleteVersion(let subjectVersion):
+            subjectVersion.subject
         case .deleteContext(let context): QualifiedSubject(context: context, name: "").text
         case .config(let subject), .setConfig(let subject), .deleteConfig(let subject),
             .mode(let subject), .setMode(let subject), .deleteMode(let subject):
@@ -190,8 +194,8 @@ enum RegistryRoute {
 
     /// The same request for another subject; configs and modes stay those of the name that was given.
     func redirected(to subject: String) -> Self {
-        func moved(_ place: SubjectVersion) -> SubjectVersion {
-            SubjectVersion(subject: subject, version: place.version)
+        func moved(_ subjectVersion: SubjectVersion) -> SubjectVersion {
+            SubjectVersion(subject: subject, version: subjectVersion.version)
         }
         return switch self {
         case .versions: .versions(subject)
@@ -200,9 +204,9 @@ enum RegistryRoute {
         case .register: .register(subject)
         case .deleteSubject: .deleteSubject(subject)
         case .test(_, let version): .test(subject, version: version)
-        case .version(let place, let part): .version(moved(place), part)
-        case .tag(let place): .tag(moved(place))
-        case .deleteVersion(let place): .deleteVersion(moved(place))
+        case .version(let subjectVersion, let part): .version(moved(subjectVersion), part)
+        case .tag(let subjectVersion): .tag(moved(subjectVersion))
+        case .deleteVersion(let subjectVersion): .deleteVersion(moved(subjectVersion))
         default: self
         }
     }

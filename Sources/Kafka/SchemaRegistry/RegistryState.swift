@@ -48,22 +48,28 @@ struct RegistryState {
         declaredContexts.union(subjectCounts.keys).union([QualifiedSubject.defaultContext]).sorted()
     }
 
-    subscript(place: SubjectVersion) -> StoredVersion? { subjects[place.subject]?[place.version] }
+    subscript(subjectVersion: SubjectVersion) -> StoredVersion? {
+        subjects[subjectVersion.subject]?[subjectVersion.version]
+    }
 
     /// Oldest first.
     func versions(of subject: String, withDeleted: Bool = false) -> [StoredVersion] {
         (subjects[subject] ?? [:]).values.filter { withDeleted || !$0.isDeleted }
-            .sorted { $0.place.version < $1.place.version }
+            .sorted { $0.subjectVersion.version < $1.subjectVersion.version }
     }
 
     /// `version` -1 is the latest.
-    func find(_ place: SubjectVersion, withDeleted: Bool) throws(RegistryError) -> StoredVersion {
-        if let found = self[place], withDeleted || !found.isDeleted { return found }
-        guard let latest = versions(of: place.subject, withDeleted: withDeleted).last else {
-            throw .noSubject(place.subject)
+    func find(
+        _ subjectVersion: SubjectVersion,
+        withDeleted: Bool
+    ) throws(RegistryError) -> StoredVersion {
+        if let found = self[subjectVersion], withDeleted || !found.isDeleted { return found }
+        guard let latest = versions(of: subjectVersion.subject, withDeleted: withDeleted).last
+        else {
+            throw .noSubject(subjectVersion.subject)
         }
-        guard place.version == -1 else {
-            throw RegistryError(.noVersion, "Version \(place.version) not found.")
+        guard subjectVersion.version == -1 else {
+            throw RegistryError(.noVersion, "Version \(subjectVersion.version) not found.")
         }
         return latest
     }
@@ -81,7 +87,9 @@ struct RegistryState {
         let value = ExactJSON.document(bytes)
         let id = value?["id"]?.int32Value
         // Also for a record that is skipped: its id may be in some topic's records.
-        if case .schema(let place) = key { highestIDs.note(id ?? 0, in: place.context) }
+        if case .schema(let subjectVersion) = key {
+            highestIDs.note(id ?? 0, in: subjectVersion.context)
+        }
         let expected = json["seq"]?.integerValue
         let verdict = sequence.verdict(on: expected, at: offset)
         guard verdict == .counts else {
@@ -107,8 +115,12 @@ struct RegistryState {
             noteSpelling(record.key, of: key)
             if !exists(key) { lostKeys.insert(key) }
         }
-        guard case .schema(let place) = key, let value,
-            let version = StoredVersion(place, value, recordBytes: record.value?.count ?? 0)
+        guard case .schema(let subjectVersion) = key, let value,
+            let version = StoredVersion(
+                subjectVersion,
+                value,
+                recordBytes: record.value?.count ?? 0
+            )
         else {
             if isLost { return }
             let id = value?["id"]?.int32Value
@@ -116,7 +128,9 @@ struct RegistryState {
         }
         if !isLost { warnings.countSkipped() }
         // Most races are between two registrations of one schema.
-        if let winner = self[place], winner.id == version.id, areSame(winner, version), isLost {
+        if let winner = self[subjectVersion], winner.id == version.id, areSame(winner, version),
+            isLost
+        {
             return
         }
         ignored.insert(.init(version: version, key: record.key, offset: offset, isLost: isLost))
@@ -124,15 +138,16 @@ struct RegistryState {
 
     /// An import restores an ignored version, and Redpanda's next attempt replaces it.
     private mutating func forgetIgnored(replacedBy version: StoredVersion) {
-        let offsets = ignored[version.place.subject].filter {
+        let offsets = ignored[version.subjectVersion.subject].filter {
             let old = $0.version
             guard version.sequence != nil else {
                 return old.id == version.id && areSame(old, version)
             }
-            return old.place == version.place || old.content.text == version.content.text
+            return old.subjectVersion == version.subjectVersion
+                || old.content.text == version.content.text
         }.map(\.offset)
         guard !offsets.isEmpty else { return }
-        ignored.remove(from: version.place.subject) { offsets.contains($0.offset) }
+        ignored.remove(from: version.subjectVersion.subject) { offsets.contains($0.offset) }
     }
 
     /// False if the value is malformed.
@@ -144,8 +159,13 @@ struct RegistryState {
         timestamp: Int64?
     ) -> Bool {
         switch key {
-        case .schema(let place):
-            guard var version = StoredVersion(place, value, recordBytes: record.value?.count ?? 0)
+        case .schema(let subjectVersion):
+            guard
+                var version = StoredVersion(
+                    subjectVersion,
+                    value,
+                    recordBytes: record.value?.count ?? 0
+                )
             else { return false }
             (version.sequence, version.timestamp) = (sequence, timestamp)
             noteSpelling(record.key, of: key)
@@ -166,14 +186,14 @@ struct RegistryState {
             guard let last = sequence == nil ? value["version"]?.int32Value : .max else {
                 return false
             }
-            for version in versions(of: subject) where version.place.version <= last {
-                subjects[subject]?[version.place.version]?.isDeleted = true
-                touched.append(version.place)
+            for version in versions(of: subject) where version.subjectVersion.version <= last {
+                subjects[subject]?[version.subjectVersion.version]?.isDeleted = true
+                touched.append(version.subjectVersion)
             }
         case .clearSubject(let subject):
             for name in subjects(within: subject) {
                 for version in versions(of: name, withDeleted: true) where version.isDeleted {
-                    remove(version.place)
+                    remove(version.subjectVersion)
                 }
             }
         case .highestID(let context): highestIDs.apply(value, of: context)
@@ -203,7 +223,7 @@ struct RegistryState {
 
     func exists(_ key: RegistryKey) -> Bool {
         switch key {
-        case .schema(let place): self[place] != nil
+        case .schema(let subjectVersion): self[subjectVersion] != nil
         case .config(let subject): configs[subject] != nil
         case .mode(let subject): modes[subject] != nil
         case .context(let name): declaredContexts.contains(name)
@@ -226,10 +246,10 @@ struct RegistryState {
         if spellings[key]?.isEmpty == true { spellings[key] = nil }
         lostKeys.remove(key)
         switch key {
-        case .schema(let place):
-            remove(place)
-            ignored.remove(from: place.subject) {
-                $0.key == bytes || $0.isLost && $0.version.place == place
+        case .schema(let subjectVersion):
+            remove(subjectVersion)
+            ignored.remove(from: subjectVersion.subject) {
+                $0.key == bytes || $0.isLost && $0.version.subjectVersion == subjectVersion
             }
         case .config(let subject): setConfig(nil, of: subject)
         case .context(let name): declaredContexts.remove(name)
@@ -239,44 +259,55 @@ struct RegistryState {
     }
 
     private mutating func insert(_ version: StoredVersion) {
-        let place = version.place
+        let subjectVersion = version.subjectVersion
         precondition(
-            version.id <= highestIDs[place.context],
-            "id \(version.id) is above the highest, \(highestIDs[place.context])"
+            version.id <= highestIDs[subjectVersion.context],
+            "id \(version.id) is above the highest, \(highestIDs[subjectVersion.context])"
         )
         // Confluent keeps the first schema of an id, Karapace the last, and their records look alike.
-        let first = (displaced[place] ?? self[place]).flatMap { $0.id == version.id ? $0 : nil }
-        remove(place)
-        if let first, version.sequence == nil, !areSame(first, version) { displaced[place] = first }
+        let first = (displaced[subjectVersion] ?? self[subjectVersion]).flatMap {
+            $0.id == version.id ? $0 : nil
+        }
+        remove(subjectVersion)
+        if let first, version.sequence == nil, !areSame(first, version) {
+            displaced[subjectVersion] = first
+        }
         let other = holders[version.contextID]?.first.flatMap { self[$0] }
-        if displaced[place] != nil || other.map({ !areSame($0, version) }) == true {
+        if displaced[subjectVersion] != nil || other.map({ !areSame($0, version) }) == true {
             conflicts.insert(version.contextID)
         }
         warnings.check(version)
-        if subjects[place.subject] == nil { subjectCounts[place.context, default: 0] += 1 }
-        subjects[place.subject, default: [:]][place.version] = version
-        let index = holders[version.contextID]?.lastIndex { $0 < place }.map { $0 + 1 } ?? 0
-        holders[version.contextID, default: []].insert(place, at: index)
+        if subjects[subjectVersion.subject] == nil {
+            subjectCounts[subjectVersion.context, default: 0] += 1
+        }
+        subjects[subjectVersion.subject, default: [:]][subjectVersion.version] = version
+        let index =
+            holders[version.contextID]?.lastIndex { $0 < subjectVersion }.map { $0 + 1 } ?? 0
+        holders[version.contextID, default: []].insert(subjectVersion, at: index)
         for guid in version.guids { ids[guid, default: []].append(version.contextID) }
         for reference in version.content.references {
-            referrers[reference.target, default: []].insert(place)
+            referrers[reference.target, default: []].insert(subjectVersion)
         }
         versionCount += 1
         versionBytes += version.byteCount
-        touched.append(place)
+        touched.append(subjectVersion)
     }
 
-    private mutating func remove(_ place: SubjectVersion) {
-        guard let old = subjects[place.subject]?.removeValue(forKey: place.version) else { return }
-        if subjects[place.subject]?.isEmpty == true {
-            subjects[place.subject] = nil
-            subjectCounts[place.context]? -= 1
-            if subjectCounts[place.context] == 0 { subjectCounts[place.context] = nil }
+    private mutating func remove(_ subjectVersion: SubjectVersion) {
+        guard
+            let old = subjects[subjectVersion.subject]?.removeValue(forKey: subjectVersion.version)
+        else { return }
+        if subjects[subjectVersion.subject]?.isEmpty == true {
+            subjects[subjectVersion.subject] = nil
+            subjectCounts[subjectVersion.context]? -= 1
+            if subjectCounts[subjectVersion.context] == 0 {
+                subjectCounts[subjectVersion.context] = nil
+            }
         }
-        displaced[place] = nil
-        warnings.forgetVersion(place)
-        guard let holder = holders[old.contextID]?.firstIndex(of: place) else {
-            preconditionFailure("\(place) is not indexed by id \(old.id)")
+        displaced[subjectVersion] = nil
+        warnings.forgetVersion(subjectVersion)
+        guard let holder = holders[old.contextID]?.firstIndex(of: subjectVersion) else {
+            preconditionFailure("\(subjectVersion) is not indexed by id \(old.id)")
         }
         holders[old.contextID]?.remove(at: holder)
         if holders[old.contextID]?.isEmpty == true { holders[old.contextID] = nil }
@@ -285,13 +316,13 @@ struct RegistryState {
         }
         for guid in old.guids {
             guard let index = ids[guid]?.lastIndex(of: old.contextID) else {
-                preconditionFailure("\(place) is not indexed by GUID \(guid)")
+                preconditionFailure("\(subjectVersion) is not indexed by GUID \(guid)")
             }
             ids[guid]?.remove(at: index)
             if ids[guid]?.isEmpty == true { ids[guid] = nil }
         }
         for reference in old.content.references {
-            referrers[reference.target]?.remove(place)
+            referrers[reference.target]?.remove(subjectVersion)
             if referrers[reference.target]?.isEmpty == true { referrers[reference.target] = nil }
         }
         versionCount -= 1
@@ -301,7 +332,7 @@ struct RegistryState {
                 ? versionCount == 0 && versionBytes == 0 : versionCount >= subjects.count,
             "\(versionCount) versions of \(versionBytes) bytes in \(subjects.count) subjects"
         )
-        touched.append(place)
+        touched.append(subjectVersion)
     }
 
     // MARK: Records that compaction cannot undo

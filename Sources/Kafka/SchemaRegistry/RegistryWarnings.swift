@@ -42,8 +42,8 @@ struct RegistryWarnings {
         let (spelling, key) = (Self.spelling(bytes), bytes.count > Self.maxKeyBytes ? .other : key)
         forget(spelling)
         let name =
-            if case .schema(let place) = key {
-                Self.name(place, id: id)
+            if case .schema(let subjectVersion) = key {
+                Self.name(subjectVersion, id: id)
             } else {
                 key.subject.map(Self.name) ?? "no subject"
             }
@@ -64,7 +64,7 @@ struct RegistryWarnings {
     }
 
     mutating func check(_ version: StoredVersion) {
-        flawed[version.place] = version.content.annotationError
+        flawed[version.subjectVersion] = version.content.annotationError
     }
 
     mutating func check(config: ExactJSON?, of subject: String?) {
@@ -73,7 +73,7 @@ struct RegistryWarnings {
         }
     }
 
-    mutating func forgetVersion(_ place: SubjectVersion) { flawed[place] = nil }
+    mutating func forgetVersion(_ subjectVersion: SubjectVersion) { flawed[subjectVersion] = nil }
 
     /// The number of warnings and the first few; `faults` has the errors from parsing the versions.
     func summary(
@@ -81,18 +81,18 @@ struct RegistryWarnings {
         faults: [SubjectVersion: String]
     ) -> (count: Int, named: [String]) {
         var versions = flawed.merging(faults) { $1 }
-        for place in state.conflicts.flatMap({ state.holders[$0] ?? [] }) {
-            versions[place] = "the log gives its id more than one schema"
+        for subjectVersion in state.conflicts.flatMap({ state.holders[$0] ?? [] }) {
+            versions[subjectVersion] = "the log gives its id more than one schema"
         }
         for (alias, target) in state.aliases {
             for version in (state.subjects[alias] ?? [:]).values {
-                guard let referrers = state.referrers[version.place] else { continue }
+                guard let referrers = state.referrers[version.subjectVersion] else { continue }
                 let followed = state[
-                    SubjectVersion(subject: target, version: version.place.version)
+                    SubjectVersion(subject: target, version: version.subjectVersion.version)
                 ]
                 if let followed, state.areSame(followed, version) { continue }
-                for place in referrers {
-                    versions[place] =
+                for subjectVersion in referrers {
+                    versions[subjectVersion] =
                         "it refers to an alias, which clients follow to another schema or to none"
                 }
             }
@@ -100,7 +100,7 @@ struct RegistryWarnings {
         let ignored = state.ignored.all.map {
             let reason: Reason =
                 $0.isLost ? .lost(offset: $0.offset) : .misplaced(offset: $0.offset)
-            return "\(Self.name($0.version.place, id: $0.version.id)): \(reason.text)"
+            return "\(Self.name($0.version.subjectVersion, id: $0.version.id)): \(reason.text)"
         }
         let named = versions.keys.sorted().prefix(Self.maxNamed).map {
             "\(Self.name($0, id: state[$0]?.id)): \(Self.printable(versions[$0] ?? "", 400))"
@@ -115,8 +115,9 @@ struct RegistryWarnings {
 
     private static func name(_ subject: String) -> String { "subject '\(printable(subject, 255))'" }
 
-    private static func name(_ place: SubjectVersion, id: Int32?) -> String {
-        "\(name(place.subject)), version \(place.version)" + (id.map { ", id \($0)" } ?? "")
+    private static func name(_ subjectVersion: SubjectVersion, id: Int32?) -> String {
+        "\(name(subjectVersion.subject)), version \(subjectVersion.version)"
+            + (id.map { ", id \($0)" } ?? "")
     }
 
     /// The text goes to terminals and logs.

@@ -40,7 +40,7 @@ extension StoredVersion {
 
     func admissions(recordName: String?) -> [SchemaAdmission] {
         guard !isDeleted else { return [] }
-        let subject = QualifiedSubject(place.subject)
+        let subject = QualifiedSubject(subjectVersion.subject)
         let name = subject.name
         let topics: [(SchemaAdmission.Subject, String?)] = [
             (.topicKey, name.removing(suffix: "-key")),

@@ -82,7 +82,9 @@ struct SchemaCandidate {
     /// Whether a version that ``match(needsConfig:where:)`` found has the schema in a former form.
     func isFormerForm(_ version: StoredVersion) throws(RegistryError) -> Bool {
         guard content.type == SchemaType.protobuf.rawValue else { return false }
-        return try !equalVersions(of: subject).contains { $0.place == version.place }
+        return try !equalVersions(of: subject).contains {
+            $0.subjectVersion == version.subjectVersion
+        }
     }
 
     /// The versions that have the Protobuf schema as release 0.3.0 or Confluent's registry printed
@@ -102,7 +104,7 @@ struct SchemaCandidate {
     func equalVersions(of subject: String?) throws(RegistryError) -> [StoredVersion] {
         let context = QualifiedSubject(self.subject).context
         return try index.versions(like: fingerprints, of: subject, in: state)
-            .filter { $0.place.context == context }
+            .filter { $0.subjectVersion.context == context }
     }
 
     /// The versions that reference types which the request inlines, as generated classes do.
@@ -155,7 +157,7 @@ struct SchemaCandidate {
     ) throws(RegistryError) -> ExactJSON? {
         let configured = " It is in the config that applies to the subject; correct it there."
         let inherited =
-            " The new version would inherit it from version \(versions.last?.place.version ?? 0); "
+            " The new version would inherit it from version \(versions.last?.subjectVersion.version ?? 0); "
             + "first register a corrected '\(own.name)', which needs no 'schema'."
         let layers = [
             (config[members.under], members.under.rawValue, configured),

@@ -26,7 +26,7 @@ extension SchemaIndex {
         // The newest incompatible version decides, once all newer ones are known to be compatible.
         var missing: [SchemaSource] = []
         for version in versions.reversed() {
-            let name = "version \(version.place.version)"
+            let name = "version \(version.subjectVersion.version)"
             let found: [String]
             do throws(RegistryError) {
                 let old = try source(of: version, in: state)

@@ -154,6 +154,6 @@ struct AnnotationKey: Hashable {
         let other = stored.content.annotations
         guard (version == nil) != (other.version == nil) else { return self == other }
         return rules == other.rules && metadata ?? [] == other.metadata ?? []
-            && (version == nil || version == String(stored.place.version))
+            && (version == nil || version == String(stored.subjectVersion.version))
     }
 }

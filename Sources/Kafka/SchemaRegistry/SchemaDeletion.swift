@@ -27,19 +27,23 @@ struct SchemaDeletion {
         // It replaces the subject's earlier one in compaction, so it covers those versions too.
         let soft = RegistryRecord(
             .deleteSubject(subject),
-            [("subject", .string(subject)), ("version", .integer(last.place.version))]
+            [("subject", .string(subject)), ("version", .integer(last.subjectVersion.version))]
         )
         return RegistryDecision(
-            response: .array(deleted.map { .integer($0.place.version) }),
+            response: .array(deleted.map { .integer($0.subjectVersion.version) }),
             records: (isPermanent ? tombstones(of: all) : [soft]) + forgetSettings(of: subject),
             subject: subject
         )
     }
 
-    func delete(_ place: SubjectVersion) throws(RegistryError) -> RegistryDecision {
-        var version = try state.find(place, withDeleted: isPermanent || place.version != -1)
+    func delete(_ subjectVersion: SubjectVersion) throws(RegistryError) -> RegistryDecision {
+        var version = try state.find(
+            subjectVersion,
+            withDeleted: isPermanent || subjectVersion.version != -1
+        )
         guard isPermanent == version.isDeleted else {
-            let name = "Subject '\(place.subject)' Version \(version.place.version)"
+            let name =
+                "Subject '\(subjectVersion.subject)' Version \(version.subjectVersion.version)"
             throw isPermanent
                 ? RegistryError(
                     .versionNotSoftDeleted,
@@ -50,37 +54,39 @@ struct SchemaDeletion {
                     "\(name) was soft deleted. Set permanent=true to delete permanently"
                 )
         }
-        try check([version], of: place.subject)
+        try check([version], of: subjectVersion.subject)
         version.isDeleted = true
-        let wasLast = !isPermanent && state.versions(of: place.subject).count == 1
+        let wasLast = !isPermanent && state.versions(of: subjectVersion.subject).count == 1
         return RegistryDecision(
-            response: .integer(version.place.version),
+            response: .integer(version.subjectVersion.version),
             records: (isPermanent ? tombstones(of: [version]) : [version.record])
-                + (wasLast ? forgetSettings(of: place.subject) : []),
-            subject: place.subject
+                + (wasLast ? forgetSettings(of: subjectVersion.subject) : []),
+            subject: subjectVersion.subject
         )
     }
 
     /// A soft-deleted schema still decodes records, so what it refers to must stay too.
     private func check(_ versions: [StoredVersion], of subject: String) throws(RegistryError) {
         try settings.requireWritable(subject)
-        let places = Set(versions.map(\.place))
+        let subjectVersions = Set(versions.map(\.subjectVersion))
         for version in versions {
-            let others = (state.referrers[version.place] ?? []).filter { !places.contains($0) }
+            let others = (state.referrers[version.subjectVersion] ?? []).filter {
+                !subjectVersions.contains($0)
+            }
             guard others.contains(where: { isPermanent || state[$0]?.isDeleted == false }) else {
                 continue
             }
             throw RegistryError(
                 .referenced,
-                "One or more references exist to version \(version.place.version) of '\(subject)'; "
+                "One or more references exist to version \(version.subjectVersion.version) of '\(subject)'; "
                     + "delete the schemas that use it\(isPermanent ? " permanently" : "") first."
             )
         }
     }
 
     private func tombstones(of versions: [StoredVersion]) -> [RegistryRecord] {
-        versions.prefix(1).map { state.highestIDs.record(of: $0.place.context) }
-            + versions.flatMap { state.tombstones(of: .schema($0.place)) }
+        versions.prefix(1).map { state.highestIDs.record(of: $0.subjectVersion.context) }
+            + versions.flatMap { state.tombstones(of: .schema($0.subjectVersion)) }
     }
 
     private func forgetSettings(of subject: String) -> [RegistryRecord] {

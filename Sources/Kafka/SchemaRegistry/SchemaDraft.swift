@@ -87,8 +87,8 @@ struct SchemaDraft {
             )
         }
         // If the version before was deleted, the rules of the one before that still apply.
-        let previous = state.versions(of: base.place.subject)
-            .last { $0.place.version < number ?? .max }
+        let previous = state.versions(of: base.subjectVersion.subject)
+            .last { $0.subjectVersion.version < number ?? .max }
         content.ruleSet = try Self.rules(of: previous, changedBy: json)
     }
 
@@ -117,8 +117,8 @@ struct SchemaDraft {
         else { return false }
         return switch version {
         case .any: true
-        case .latest: stored.place == latest?.place
-        case .exactly(let number): stored.place.version == number
+        case .latest: stored.subjectVersion == latest?.subjectVersion
+        case .exactly(let number): stored.subjectVersion.version == number
         }
     }
 

@@ -57,10 +57,10 @@ final class SchemaIndex {
         in state: RegistryState,
         depth: Int = 0
     ) throws(RegistryError) -> SchemaSource {
-        if let known = sources[version.place] { return known }
+        if let known = sources[version.subjectVersion] { return known }
         var source = try source(of: version.content, in: state, depth: depth)
-        if let old = replaced[version.place], old == source { source = old }
-        sources[version.place] = source
+        if let old = replaced[version.subjectVersion], old == source { source = old }
+        sources[version.subjectVersion] = source
         return source
     }
 
@@ -72,7 +72,8 @@ final class SchemaIndex {
         var references: [SchemaSource] = []
         for reference in content.references {
             guard let target = state[reference.target] else { throw .unresolved(reference) }
-            guard depth + (sources[target.place]?.height ?? 0) < SchemaSource.longestChain else {
+            guard depth + (sources[target.subjectVersion]?.height ?? 0) < SchemaSource.longestChain
+            else {
                 throw RegistryError(
                     .invalidSchema,
                     "Invalid schema: a chain of more than \(SchemaSource.longestChain) references."
@@ -90,68 +91,80 @@ final class SchemaIndex {
         // A source holds the sources of its references, and a missing reference may have been
         // added.
         var (stale, left) = (Set<SubjectVersion>(), touched)
-        while let place = left.popLast() {
-            if stale.insert(place).inserted { left += state.referrers[place] ?? [] }
+        while let subjectVersion = left.popLast() {
+            if stale.insert(subjectVersion).inserted {
+                left += state.referrers[subjectVersion] ?? []
+            }
         }
-        let places = stale.sorted()
-        for place in places { remove(place) }
-        for version in places.compactMap({ state[$0] }) { add(version, in: state) }
+        let subjectVersions = stale.sorted()
+        for subjectVersion in subjectVersions { remove(subjectVersion) }
+        for version in subjectVersions.compactMap({ state[$0] }) { add(version, in: state) }
         replaced = [:]
     }
 
-    private func remove(_ place: SubjectVersion) {
-        replaced[place] = sources.removeValue(forKey: place)
-        faults[place] = nil
-        endPending(place)
-        guard let old = entries.removeValue(forKey: place) else { return }
+    private func remove(_ subjectVersion: SubjectVersion) {
+        replaced[subjectVersion] = sources.removeValue(forKey: subjectVersion)
+        faults[subjectVersion] = nil
+        endPending(subjectVersion)
+        guard let old = entries.removeValue(forKey: subjectVersion) else { return }
         admissionChanges += old.admissions.map { ($0, -1) }
         for fingerprint in old.fingerprints {
-            byFingerprint[fingerprint]?.remove(place)
+            byFingerprint[fingerprint]?.remove(subjectVersion)
             if byFingerprint[fingerprint]?.isEmpty == true { byFingerprint[fingerprint] = nil }
         }
     }
 
-    private func endPending(_ place: SubjectVersion) {
-        pending[place.subject]?.remove(place.version)
-        if pending[place.subject]?.isEmpty == true { pending[place.subject] = nil }
+    private func endPending(_ subjectVersion: SubjectVersion) {
+        pending[subjectVersion.subject]?.remove(subjectVersion.version)
+        if pending[subjectVersion.subject]?.isEmpty == true {
+            pending[subjectVersion.subject] = nil
+        }
     }
 
     private func add(_ version: StoredVersion, in state: RegistryState) {
-        let place = version.place
-        precondition(entries[place] == nil, "\(place) is indexed twice")
+        let subjectVersion = version.subjectVersion
+        precondition(entries[subjectVersion] == nil, "\(subjectVersion) is indexed twice")
         admit(version, recordName: nil)
         do {
             _ = try source(of: version, in: state)
         } catch {
-            return faults[place] = error.message
+            return faults[subjectVersion] = error.message
         }
-        pending[place.subject, default: []].insert(place.version)
-        guard let source = unsummarized(place, in: state) else { return }
-        queues[source.isSmall ? .smallParse : .largeParse, default: []].append(place)
+        pending[subjectVersion.subject, default: []].insert(subjectVersion.version)
+        guard let source = unsummarized(subjectVersion, in: state) else { return }
+        queues[source.isSmall ? .smallParse : .largeParse, default: []].append(subjectVersion)
     }
 
     private func admit(_ version: StoredVersion, recordName: String?) {
         let admissions = version.admissions(recordName: recordName)
-        let old = exchange(&entries[version.place, default: Entry()].admissions, with: admissions)
+        let old = exchange(
+            &entries[version.subjectVersion, default: Entry()].admissions,
+            with: admissions
+        )
         guard old != admissions else { return }
         admissionChanges += old.map { ($0, -1) } + admissions.map { ($0, 1) }
     }
 
     /// The source of a version that still needs a job; one that has had it is indexed now.
-    private func unsummarized(_ place: SubjectVersion, in state: RegistryState) -> SchemaSource? {
-        guard pending[place.subject]?.contains(place.version) == true,
-            let source = sources[place], let version = state[place]
+    private func unsummarized(
+        _ subjectVersion: SubjectVersion,
+        in state: RegistryState
+    ) -> SchemaSource? {
+        guard pending[subjectVersion.subject]?.contains(subjectVersion.version) == true,
+            let source = sources[subjectVersion], let version = state[subjectVersion]
         else { return nil }
         switch source.summary.withLock({ $0 }) {
         case nil: return source
-        case .failure(let error): faults[place] = error.message
+        case .failure(let error): faults[subjectVersion] = error.message
         case .success(let summary):
-            entries[place]?.fingerprints = summary.fingerprints
-            for key in summary.fingerprints { byFingerprint[key, default: []].insert(place) }
+            entries[subjectVersion]?.fingerprints = summary.fingerprints
+            for key in summary.fingerprints {
+                byFingerprint[key, default: []].insert(subjectVersion)
+            }
             admit(version, recordName: summary.recordName)
-            faults[place] = summary.warning
+            faults[subjectVersion] = summary.warning
         }
-        endPending(place)
+        endPending(subjectVersion)
         return nil
     }
 
@@ -176,12 +189,12 @@ final class SchemaIndex {
 
     /// For one large schema, or for as many small ones as make one small job.
     private func job(
-        for places: some Sequence<SubjectVersion>,
+        for subjectVersions: some Sequence<SubjectVersion>,
         in state: RegistryState
     ) -> SchemaJob? {
         var (batch, bytes) = ([SchemaSource](), 0)
-        for place in places {
-            guard let source = unsummarized(place, in: state) else { continue }
+        for subjectVersion in subjectVersions {
+            guard let source = unsummarized(subjectVersion, in: state) else { continue }
             bytes += source.size
             guard batch.isEmpty || bytes <= SchemaJob.smallBytes else { break }
             batch.append(source)

@@ -38,19 +38,23 @@ struct SchemaLookup {
         case .id(let id): return try find(id, subject: subject ?? "")
         case .guid(let guid):
             let ids = Set(state.ids[guid] ?? []).sorted()
-            let places = ids.flatMap { state.holders[$0] ?? [] }
+            let subjectVersions = ids.flatMap { state.holders[$0] ?? [] }
                 .filter { state[$0]?.guids.contains(guid) == true }
-            guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema not found") }
-            let version = try visible(among: places)
+            guard !subjectVersions.isEmpty else {
+                throw RegistryError(.noSchema, "Schema not found")
+            }
+            let version = try visible(among: subjectVersions)
             // A GUID is derived from the text, so it selects one of an id's schemas.
             let isClear = ids.count == 1 && !state.conflicts.contains(ids[0])
             guard
                 isClear
-                    || places.allSatisfy({ state[$0].map { state.areSame($0, version) } == true })
+                    || subjectVersions.allSatisfy({
+                        state[$0].map { state.areSame($0, version) } == true
+                    })
             else {
                 throw Self.ambiguous("\(guid)", "ask by id and subject")
             }
-            return Found(version: version, holders: places, isFinal: true)
+            return Found(version: version, holders: subjectVersions, isFinal: true)
         }
     }
 
@@ -61,35 +65,40 @@ struct SchemaLookup {
         let asked = QualifiedSubject(written)
         let subject = QualifiedSubject(state.aliases[asked.text] ?? asked.text)
         // Records from before an alias have the ids of the subject's own versions.
-        var places = (subject == asked ? [asked] : [subject, asked]).flatMap { name in
+        var subjectVersions = (subject == asked ? [asked] : [subject, asked]).flatMap { name in
             holders(in: name.context).filter { $0.subject == name.text }
         }
-        let isFound = subject.name.isEmpty || !places.isEmpty
+        let isFound = subject.name.isEmpty || !subjectVersions.isEmpty
         // An alias may have changed since.
         let isFinal = isFound && subject == asked
         if !isFound, subject.isInDefaultContext, !QualifiedSubject.namesContext(written) {
             // Deserializers that know no context send the topic's subject.
-            places = inOtherContexts(subject.name).flatMap { name in
+            subjectVersions = inOtherContexts(subject.name).flatMap { name in
                 holders(in: QualifiedSubject(name).context).filter { $0.subject == name }
             }
         }
-        if places.isEmpty, subject.name.isEmpty || subject.isInDefaultContext {
-            places = holders(in: subject.context)
+        if subjectVersions.isEmpty, subject.name.isEmpty || subject.isInDefaultContext {
+            subjectVersions = holders(in: subject.context)
         }
-        guard !places.isEmpty else { throw RegistryError(.noSchema, "Schema \(id) not found") }
-        if !isFound, let other = state[places[0]],
+        guard !subjectVersions.isEmpty else {
+            throw RegistryError(.noSchema, "Schema \(id) not found")
+        }
+        if !isFound, let other = state[subjectVersions[0]],
             let own = state.ignored[asked.text].first(where: { $0.version.id == id }),
             !state.areSame(own.version, other)
         {
             throw Self.ambiguous("\(id)", "this subject's is in the ignored record \(own.offset)")
         }
-        let isOneID = places.allSatisfy { $0.context == places[0].context }
+        let isOneID = subjectVersions.allSatisfy { $0.context == subjectVersions[0].context }
         let isClear =
-            isOneID && !state.conflicts.contains(ContextID(context: places[0].context, id: id))
-        if !isClear, !state.agree(places) {
+            isOneID
+            && !state.conflicts.contains(ContextID(context: subjectVersions[0].context, id: id))
+        if !isClear, !state.agree(subjectVersions) {
             // Redpanda serves the schema of an id's last record.
-            let numbered = places.compactMap { place in state[place]?.sequence.map { ($0, place) } }
-            guard isOneID, numbered.count == places.count,
+            let numbered = subjectVersions.compactMap { subjectVersion in
+                state[subjectVersion]?.sequence.map { ($0, subjectVersion) }
+            }
+            guard isOneID, numbered.count == subjectVersions.count,
                 let last = numbered.max(by: { $0.0 < $1.0 })
             else {
                 let remedy =
@@ -98,15 +107,15 @@ struct SchemaLookup {
                     : "the subject and its alias's target differ, so name only a context in 'subject'"
                 throw Self.ambiguous("\(id)", remedy)
             }
-            places = [last.1]
+            subjectVersions = [last.1]
         }
         let version = try visible(
-            among: places,
-            orElse: isClear ? holders(in: places[0].context) : []
+            among: subjectVersions,
+            orElse: isClear ? holders(in: subjectVersions[0].context) : []
         )
         return Found(
             version: version,
-            holders: holders(in: version.place.context),
+            holders: holders(in: version.subjectVersion.context),
             isFinal: isFinal
         )
     }
@@ -132,16 +141,17 @@ struct SchemaLookup {
     }
 
     private func visible(
-        among places: [SubjectVersion],
+        among subjectVersions: [SubjectVersion],
         orElse others: [SubjectVersion] = []
     ) throws(RegistryError) -> StoredVersion {
-        let seen = [places, others].lazy.joined().filter { access.sees($0.subject) }
+        let seen = [subjectVersions, others].lazy.joined().filter { access.sees($0.subject) }
         // Among a subject's versions with one id, prefer the one that is not deleted.
-        guard let place = seen.first(where: { state[$0]?.isDeleted == false }) ?? seen.first,
-            let version = state[place]
+        guard
+            let subjectVersion = seen.first(where: { state[$0]?.isDeleted == false }) ?? seen.first,
+            let version = state[subjectVersion]
         else {
             throw .forbidden(
-                RegistryPermission(.describe, subject: places.first?.subject),
+                RegistryPermission(.describe, subject: subjectVersions.first?.subject),
                 "This needs an ACL that allows describe on the topic of a subject with that schema."
             )
         }
@@ -155,10 +165,11 @@ struct SchemaLookup {
 
 extension RegistryState {
     /// Whether these versions have one schema, and no record has given them another.
-    func agree(_ places: [SubjectVersion]) -> Bool {
-        guard let first = places.first.flatMap({ self[$0] }) else { return true }
-        return places.allSatisfy { place in
-            displaced[place] == nil && self[place].map { areSame($0, first) } == true
+    func agree(_ subjectVersions: [SubjectVersion]) -> Bool {
+        guard let first = subjectVersions.first.flatMap({ self[$0] }) else { return true }
+        return subjectVersions.allSatisfy { subjectVersion in
+            displaced[subjectVersion] == nil
+                && self[subjectVersion].map { areSame($0, first) } == true
         }
     }
 

@@ -26,7 +26,9 @@ struct SchemaRegistration {
         let withDeleted = request.flag("deleted") || settings.effectiveMode(of: subject).takesIDs
         for (position, reference) in sent.references.enumerated() {
             try access.require(.describe, subject: reference.target.subject)
-            guard let target = try? state.find(reference.target, withDeleted: withDeleted).place
+            guard
+                let target = try? state.find(reference.target, withDeleted: withDeleted)
+                    .subjectVersion
             else { throw .unresolved(reference) }
             content.references[position].target = target
             guard !target.subject.utf8.elementsEqual(reference.target.subject.utf8) else {
@@ -78,7 +80,7 @@ struct SchemaRegistration {
     func test(_ subject: String, _ version: Int32?) throws(RegistryError) -> ExactJSON {
         var earlier = state.versions(of: subject)
         if let version, version != -1 {
-            earlier = earlier.filter { $0.place.version == version }
+            earlier = earlier.filter { $0.subjectVersion.version == version }
             guard !earlier.isEmpty else {
                 throw RegistryError(.noVersion, "Version \(version) not found.")
             }
@@ -119,10 +121,10 @@ struct SchemaRegistration {
     }
 
     /// Registers the schema of a version with other tags, metadata or rules as the next version.
-    func changeTags(of place: SubjectVersion) throws(RegistryError) -> RegistryDecision {
-        let base = try state.find(place, withDeleted: false)
+    func changeTags(of subjectVersion: SubjectVersion) throws(RegistryError) -> RegistryDecision {
+        let base = try state.find(subjectVersion, withDeleted: false)
         let draft = try SchemaDraft(request.json(), tagging: base, in: state)
-        return try register(draft, in: base.place.subject, takingTagsOf: nil)
+        return try register(draft, in: base.subjectVersion.subject, takingTagsOf: nil)
     }
 
     private func register(
@@ -139,7 +141,8 @@ struct SchemaRegistration {
         guard let known else { return try add(candidate, from: draft) }
         // A former form is replaced by one that every client reads alike, unless that would make an
         // older schema the latest.
-        if settings.allowsLevel4, known.place == latest?.place, try candidate.isFormerForm(known),
+        if settings.allowsLevel4, known.subjectVersion == latest?.subjectVersion,
+            try candidate.isFormerForm(known),
             let replacement = try? add(candidate, from: draft)
         {
             return replacement
@@ -180,7 +183,7 @@ struct SchemaRegistration {
             throw RegistryError(.notPermitted, "Subject \(subject) is not in \(mode)")
         }
         let all = state.versions(of: subject, withDeleted: true)
-        let last = all.last?.place.version ?? 0
+        let last = all.last?.subjectVersion.version ?? 0
         guard all.count < Self.maxVersions, last < .max else {
             throw RegistryError(
                 .notPermitted,
@@ -189,17 +192,20 @@ struct SchemaRegistration {
         }
         let candidate = try parsableByAll(sent, isImport: draft.id != nil)
         let number = if case .exactly(let number) = draft.version { number } else { last + 1 }
-        let place = SubjectVersion(subject: subject, version: number)
+        let subjectVersion = SubjectVersion(subject: subject, version: number)
         let added: StoredVersion
         var skipped: [RegistryRecord] = []
         if let id = draft.id {
-            added = try imported(candidate, id: id, guid: draft.guid, at: place)
+            added = try imported(candidate, id: id, guid: draft.guid, at: subjectVersion)
         } else {
-            guard place.version == last + 1 else {
+            guard subjectVersion.version == last + 1 else {
                 throw RegistryError(.invalidSchema, "Version is not one more than previous version")
             }
-            precondition(state[place] == nil, "\(place) exists, though the last version is \(last)")
-            (added, skipped) = try evolved(candidate, from: draft, at: place)
+            precondition(
+                state[subjectVersion] == nil,
+                "\(subjectVersion) exists, though the last version is \(last)"
+            )
+            (added, skipped) = try evolved(candidate, from: draft, at: subjectVersion)
         }
         return try adding(
             RegistryDecision(
@@ -234,7 +240,7 @@ struct SchemaRegistration {
     private func evolved(
         _ candidate: SchemaCandidate,
         from draft: SchemaDraft,
-        at place: SubjectVersion
+        at subjectVersion: SubjectVersion
     ) throws(RegistryError) -> (StoredVersion, skipped: [RegistryRecord]) {
         var content = try candidate.completed()
         content.text = candidate.text
@@ -244,7 +250,7 @@ struct SchemaRegistration {
                 content.metadata ?? .object([]),
                 at: "metadata"
             )
-            metadata[SchemaMetadata.versionKey] = String(place.version)
+            metadata[SchemaMetadata.versionKey] = String(subjectVersion.version)
             content.metadata = try SchemaMetadata.checked(metadata.json, at: "metadata").json
         }
         if !draft.isStoredText { try candidate.validate() }
@@ -253,7 +259,7 @@ struct SchemaRegistration {
             throw RegistryError(
                 .incompatible,
                 "Schema being registered is incompatible with an earlier schema for subject "
-                    + "\"\(place.subject)\" at the level \(candidate.config.level.rawValue): "
+                    + "\"\(subjectVersion.subject)\" at the level \(candidate.config.level.rawValue): "
                     + messages.joined(separator: "; ")
             )
         }
@@ -262,28 +268,28 @@ struct SchemaRegistration {
             $0.content.annotations == content.annotations && !state.conflicts.contains($0.contextID)
         }
         if let same = same.min(by: { $0.id < $1.id }) {
-            return (StoredVersion(place, id: same.id, guid: same.guid, same.content), [])
+            return (StoredVersion(subjectVersion, id: same.id, guid: same.guid, same.content), [])
         }
-        let (id, skipped) = try skip.newID(in: place.context, of: state)
-        return (newVersion(place, id: id, content), skipped)
+        let (id, skipped) = try skip.newID(in: subjectVersion.context, of: state)
+        return (newVersion(subjectVersion, id: id, content), skipped)
     }
 
     private func imported(
         _ candidate: SchemaCandidate,
         id: Int32,
         guid: SchemaGUID?,
-        at place: SubjectVersion
+        at subjectVersion: SubjectVersion
     ) throws(RegistryError) -> StoredVersion {
         // Ids are cluster-wide: a deleted one may still be in any topic's records.
         try access.require(.alter, subject: nil)
-        guard state[place].map({ $0.id == id }) ?? true else {
+        guard state[subjectVersion].map({ $0.id == id }) ?? true else {
             throw RegistryError(
                 .notPermitted,
-                "Version \(place.version) of '\(place.subject)' has another schema."
+                "Version \(subjectVersion.version) of '\(subjectVersion.subject)' has another schema."
             )
         }
         let content = candidate.content
-        let contextID = ContextID(context: place.context, id: id)
+        let contextID = ContextID(context: subjectVersion.context, id: id)
         guard state.holders[contextID] != nil else {
             let ignored = state.ignored.all.filter {
                 $0.version.id == id && $0.version.contextID == contextID
@@ -297,8 +303,8 @@ struct SchemaRegistration {
                         + "schema, which records may use; import that schema, or choose another id."
                 )
             }
-            guard let guid else { return newVersion(place, id: id, content) }
-            let version = StoredVersion(place, id: id, guid: guid, content)
+            guard let guid else { return newVersion(subjectVersion, id: id, content) }
+            let version = StoredVersion(subjectVersion, id: id, guid: guid, content)
             guard holders(of: guid).allSatisfy({ isSame($0, version) }) else {
                 throw RegistryError(
                     .notPermitted,
@@ -322,7 +328,7 @@ struct SchemaRegistration {
                 "The id \(id) has the GUID \(same.guid); import without 'guid'."
             )
         }
-        return StoredVersion(place, id: id, guid: same.guid, same.content)
+        return StoredVersion(subjectVersion, id: id, guid: same.guid, same.content)
     }
 
     // MARK: GUIDs
@@ -332,15 +338,20 @@ struct SchemaRegistration {
     /// One text may be two schemas, by its type or by what its references are in a context, and MD5
     /// has collisions.
     private func newVersion(
-        _ place: SubjectVersion,
+        _ subjectVersion: SubjectVersion,
         id: Int32,
         _ content: SchemaContent
     ) -> StoredVersion {
         var salt: [UInt8] = []
         while true {
-            let version = StoredVersion(place, id: id, guid: content.guid(salt: salt), content)
+            let version = StoredVersion(
+                subjectVersion,
+                id: id,
+                guid: content.guid(salt: salt),
+                content
+            )
             let isFree = holders(of: version.guid).allSatisfy {
-                $0.place.context != place.context && isSame($0, version)
+                $0.subjectVersion.context != subjectVersion.context && isSame($0, version)
             }
             if isFree { return version }
             salt += SchemaIdentifier.id(id).bytes

@@ -4,7 +4,7 @@ import Schemas
 
 /// One version of a subject.
 struct StoredVersion {
-    let place: SubjectVersion
+    let subjectVersion: SubjectVersion
     let id: Int32
     let guid: SchemaGUID
     /// The GUID that Confluent's registry computes for a record without one, if it differs from
@@ -24,13 +24,15 @@ struct StoredVersion {
     private static let memberNames =
         SchemaContent.memberNames + ["subject", "version", "id", "guid", "deleted"]
 
-    init(_ place: SubjectVersion, id: Int32, guid: SchemaGUID, _ content: SchemaContent) {
-        (self.place, self.id, self.guid, self.content) = (place, id, guid, content)
+    init(_ subjectVersion: SubjectVersion, id: Int32, guid: SchemaGUID, _ content: SchemaContent) {
+        (self.subjectVersion, self.id, self.guid, self.content) = (
+            subjectVersion, id, guid, content
+        )
     }
 
-    init?(_ place: SubjectVersion, _ json: ExactJSON, recordBytes: Int) {
+    init?(_ subjectVersion: SubjectVersion, _ json: ExactJSON, recordBytes: Int) {
         guard let id = json["id"]?.int32Value, id >= 0,
-            let content = SchemaContent(json, in: place.context)
+            let content = SchemaContent(json, in: subjectVersion.context)
         else {
             return nil
         }
@@ -40,7 +42,7 @@ struct StoredVersion {
             ?? md5.flatMap { SchemaGUID(bytes: $0) }
         // Records may have either GUID in their header, and a node of 0.3.0 knows only its own.
         let former = stated == nil ? content.formerGUID : nil
-        self.init(place, id: id, guid: stated ?? former ?? content.guid(), content)
+        self.init(subjectVersion, id: id, guid: stated ?? former ?? content.guid(), content)
         if former != nil { confluentGUID = content.guid() }
         isDeleted = json["deleted"]?.boolValue ?? false
         others = (json.members ?? []).filter { !Self.memberNames.contains($0.name) }
@@ -49,14 +51,15 @@ struct StoredVersion {
         byteCount = 1_024 + textBytes + 4 * max(0, recordBytes - textBytes)
     }
 
-    var contextID: ContextID { ContextID(context: place.context, id: id) }
+    var contextID: ContextID { ContextID(context: subjectVersion.context, id: id) }
 
     /// All GUIDs that identify the version.
     var guids: [SchemaGUID] { [guid] + (confluentGUID.map { [$0] } ?? []) }
 
     var members: Members {
         [
-            ("subject", .string(place.subject)), ("version", .integer(place.version)),
+            ("subject", .string(subjectVersion.subject)),
+            ("version", .integer(subjectVersion.version)),
             ("id", .integer(id)), ("guid", .string(guid.description)),
         ] + content.members
     }
@@ -72,6 +75,9 @@ struct StoredVersion {
         var written = members.filter { $0.name != "schemaType" || content.type != "AVRO" }
         // Stating one GUID would lose the other.
         if confluentGUID != nil { written.removeAll { $0.name == "guid" } }
-        return RegistryRecord(.schema(place), written + others + [("deleted", .bool(isDeleted))])
+        return RegistryRecord(
+            .schema(subjectVersion),
+            written + others + [("deleted", .bool(isDeleted))]
+        )
     }
 }

@@ -61,7 +61,7 @@ extension ExactJSON {
                 at += 1
                 continue
             }
-            for place in at..<end where !isLineEnd(bytes[place]) { bytes[place] = 0x20 }
+            for index in at..<end where !isLineEnd(bytes[index]) { bytes[index] = 0x20 }
             at = end
         }
         return bytes
@@ -133,12 +133,12 @@ extension ExactJSON {
         case .array(let items): return .array(items.map(\.mergingRepeatedKeys))
         case .object(let members):
             var merged: [(name: String, value: ExactJSON)] = []
-            var places: [[UInt8]: Int] = [:]
+            var indices: [[UInt8]: Int] = [:]
             for (name, value) in members {
-                if let place = places[Array(name.utf8)] {
-                    merged[place].value = value.mergingRepeatedKeys
+                if let index = indices[Array(name.utf8)] {
+                    merged[index].value = value.mergingRepeatedKeys
                 } else {
-                    places[Array(name.utf8)] = merged.count
+                    indices[Array(name.utf8)] = merged.count
                     merged.append((name, value.mergingRepeatedKeys))
                 }
             }

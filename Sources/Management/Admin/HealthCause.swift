@@ -30,13 +30,13 @@ struct HealthCause {
     /// Groups issues by cause, the worst first.
     static func group(_ issues: [Issue]) -> [HealthCause] {
         var causes: [HealthCause] = []
-        var places: [String: Int] = [:]
+        var indices: [String: Int] = [:]
         for issue in ordered(issues) {
             let key = issue.member?.predicate
-            if let key, let place = places[key] {
-                causes[place].issues.append(issue)
+            if let key, let index = indices[key] {
+                causes[index].issues.append(issue)
             } else {
-                if let key { places[key] = causes.count }
+                if let key { indices[key] = causes.count }
                 causes.append(HealthCause(issues: [issue]))
             }
         }

@@ -115,15 +115,15 @@ struct HealthGroup {
     static func group(_ issues: [Issue], in health: ClusterHealth) -> [HealthGroup] {
         let diagnosis = Diagnosis(health)
         var groups: [HealthGroup] = []
-        var places: [Cause: Int] = [:]
+        var indices: [Cause: Int] = [:]
         for issue in HealthCause.ordered(issues) {
             for cause in diagnosis.causes(of: issue) {
-                let place = places[cause] ?? groups.count
-                if place == groups.count {
-                    places[cause] = place
+                let index = indices[cause] ?? groups.count
+                if index == groups.count {
+                    indices[cause] = index
                     groups.append(HealthGroup(cause: cause))
                 }
-                if groups[place].issues.last != issue { groups[place].issues.append(issue) }
+                if groups[index].issues.last != issue { groups[index].issues.append(issue) }
             }
         }
         return groups
@@ -136,15 +136,15 @@ struct HealthGroup {
     private func json(visible: Set<Issue>) -> JSONValue {
         let summary = summary(visible: issues.filter(visible.contains))
         var parts: [[Issue]] = []
-        var places: [String: Int] = [:]
+        var indices: [String: Int] = [:]
         for issue in issues where !summary.covers(issue) {
             let key =
                 issue.predicate?.many
                 ?? (visible.contains(issue) ? issue.text : issue.kind)
-            if let place = places[key] {
-                parts[place].append(issue)
+            if let index = indices[key] {
+                parts[index].append(issue)
             } else {
-                places[key] = parts.count
+                indices[key] = parts.count
                 parts.append([issue])
             }
         }

@@ -122,7 +122,7 @@ package final class DirectoryRepair {
         }
         try rebuild.finish(
             topicID: "\(partition.topicID)",
-            raftIndex: max(position.index, GroupLog.foundingIndex),
+            raftIndex: max(position.index, GroupLog.initialIndex),
             raftTerm: epoch
         )
     }

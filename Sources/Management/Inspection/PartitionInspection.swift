@@ -100,7 +100,7 @@ struct PartitionInspection {
         before log: GroupLog?
     ) throws -> PartitionSurvey {
         let survey = try PartitionSurvey(directory)
-        let isBehindWAL = log?.base ?? 0 > max(survey.raftIndex, GroupLog.foundingIndex)
+        let isBehindWAL = log?.base ?? 0 > max(survey.raftIndex, GroupLog.initialIndex)
         // A rewrite replaces files without moving the log's end.
         let mayBeRewritten = survey.damagedOffsetCount > 0 && !survey.unnamedFiles.isEmpty
         guard survey.checkpointState == .intact, isBehindWAL || mayBeRewritten else {
@@ -142,7 +142,7 @@ struct PartitionInspection {
     private mutating func followWAL() throws {
         let hasCheckpoint = survey.checkpointState == .intact
         // Through this entry every record is accounted for.
-        var accounted = max(GroupLog.foundingIndex, hasCheckpoint ? survey.raftIndex : 0)
+        var accounted = max(GroupLog.initialIndex, hasCheckpoint ? survey.raftIndex : 0)
         let applied = hasCheckpoint ? accounted : 0
         guard let log else {
             if survey.hasUnreadableEnd { isEndKnown = false }
@@ -271,7 +271,7 @@ struct PartitionInspection {
         guard let log, !log.mayLackCachedEntries, survey.checkpointState == .intact else {
             return false
         }
-        return survey.raftIndex > max(log.last.index, GroupLog.foundingIndex)
+        return survey.raftIndex > max(log.last.index, GroupLog.initialIndex)
     }
 
     /// The files that neither the checkpoint nor a reference names.

@@ -39,7 +39,7 @@ struct GroupLog {
     }
 
     /// A group's first members start after this entry, which nobody wrote.
-    static let foundingIndex: UInt64 = 1
+    static let initialIndex: UInt64 = 1
 
     /// By index, with holes where records are lost; includes entries that the segments hold too.
     private(set) var entries: [Entry] = []
@@ -56,24 +56,24 @@ struct GroupLog {
     fileprivate var damageBefore = 0
 
     /// Whether the WAL has the whole partition, so that it needs no directory.
-    var isWhole: Bool { base <= Self.foundingIndex && hasAll(after: Self.foundingIndex) }
+    var isWhole: Bool { base <= Self.initialIndex && hasAll(after: Self.initialIndex) }
 
     func hasAll(after index: UInt64) -> Bool {
-        index >= last.index || UInt64(entries.count - place(of: index + 1)) == last.index - index
+        index >= last.index || UInt64(entries.count - position(of: index + 1)) == last.index - index
     }
 
     fileprivate mutating func take(_ entry: Entry) {
-        let place = place(of: entry.index)
-        if place < entries.count {
+        let slot = position(of: entry.index)
+        if slot < entries.count {
             // The entry was rewritten to a later file, so that its first file could be recycled.
-            let known = entries[place]
+            let known = entries[slot]
             if known.index == entry.index, known.term == entry.term { return }
             if known.index > entry.index, known.term >= entry.term {
-                return entries.insert(entry, at: place)
+                return entries.insert(entry, at: slot)
             }
         }
-        if place < entries.count || entry.index > last.index { last = (entry.index, entry.term) }
-        entries.removeSubrange(place...)
+        if slot < entries.count || entry.index > last.index { last = (entry.index, entry.term) }
+        entries.removeSubrange(slot...)
         entries.append(entry)
     }
 
@@ -88,7 +88,7 @@ struct GroupLog {
     }
 
     /// Where the first entry at or after `index` is.
-    private func place(of index: UInt64) -> Int {
+    private func position(of index: UInt64) -> Int {
         var (low, high) = (0, entries.count)
         while low < high {
             let middle = (low + high) / 2

@@ -103,8 +103,8 @@ final class LinkMonitor: Sendable {
                     of: link
                 )
             }
-            for (place, condition) in found.enumerated() {
-                conditions["link \(link.name) \(place)"] = condition
+            for (index, condition) in found.enumerated() {
+                conditions["link \(link.name) \(index)"] = condition
             }
             readings.append(reading)
         }

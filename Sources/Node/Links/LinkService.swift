@@ -157,8 +157,8 @@ package actor LinkService: LoopActor, LinkBackend {
         for topic in image.topics(of: link) {
             if case .rejoining = topic.mirror.state { rejoining.append(topic) }
             guard case .promoting(let promotion) = topic.mirror.state else { continue }
-            if let place = promotions.firstIndex(where: { $0.promotion == promotion }) {
-                promotions[place].topics.append(topic)
+            if let index = promotions.firstIndex(where: { $0.promotion == promotion }) {
+                promotions[index].topics.append(topic)
             } else {
                 promotions.append((promotion, [topic]))
             }

@@ -15,8 +15,7 @@ import RaftRuntime
 package final class Partition: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
 
-    /// The partition's name, which changes when its topic is deleted and kept, or the deletion is
-    /// undone.
+    /// The name, which changes when the topic is deleted and kept, or the deletion is undone.
     package private(set) var id: TopicPartition
     /// See ``MetadataImage/Topic/isKept``.
     package private(set) var isKept: Bool { didSet { fetches.changed() } }
@@ -32,7 +31,7 @@ package final class Partition: @unchecked Sendable {
     private let clock: ClusterClock
     package var configuration: EffectiveTopicConfiguration {
         didSet {
-            updateDemand()
+            updateRequiredReplicas()
             updateRules()
         }
     }
@@ -50,9 +49,8 @@ package final class Partition: @unchecked Sendable {
     package var hasFailed: Bool { fault != nil }
     package private(set) var isRemoved = false { didSet { fetches.changed() } }
     private let inSync: InSyncTable
-    /// How many voters must have a batch before acks=all is acknowledged; 0 if a majority is
-    /// enough.
-    private var demand = 0
+    /// How many voters must have a batch for acks=all; 0 if a majority is enough.
+    private var requiredReplicas = 0
 
     private let purgatory = ProducePurgatory()
     /// True while this partition is on the shard's list for produce timeouts.
@@ -87,15 +85,14 @@ package final class Partition: @unchecked Sendable {
         memory.charge(for: log)
         fetches.follow(log)
         replica.delegate = self
-        updateDemand()
+        updateRequiredReplicas()
         updateRules()
     }
 
     /// False for internal topics, whose owners truncate them whatever the cleanup policy says.
     package var isCompacted: Bool { configuration.compaction != nil && !isInternal }
 
-    /// Also true after compaction is turned off, because committed compactions are still carried
-    /// out.
+    /// Also true after compaction is turned off, because committed compactions still run.
     package var usesCompaction: Bool { isCompacted || log.sections[.compaction] != nil }
 
     /// Whether this replica uploads when it leads: the topic asks for it and the node has a store.
@@ -114,10 +111,10 @@ package final class Partition: @unchecked Sendable {
         stateMachine.haveFeaturesChanged = false
         let cachedWrites = knownRules.cachesWrites
         knownRules = PartitionRules()
-        for (place, state) in stateMachine.states.enumerated() {
+        for (index, state) in stateMachine.states.enumerated() {
             let asked = log.features[opening: state].rules(under: configuration)
             knownRules.add(asked)
-            if !isRemoved { memory.charge(asked.stateBytes, forState: place) }
+            if !isRemoved { memory.charge(asked.stateBytes, forState: index) }
         }
         guard knownRules.cachesWrites != cachedWrites, !isRemoved else { return }
         events.cachingChanged(in: self, to: knownRules.cachesWrites)
@@ -132,8 +129,7 @@ package final class Partition: @unchecked Sendable {
 
     // MARK: Producing
 
-    /// Appends a batch and settles `slot` of `wait`, either at once or when the batch reaches
-    /// `point`.
+    /// Appends a batch and settles `slot` of `wait`, at once or when the batch reaches `point`.
     ///
     /// With a single voter, durable and committed are the same moment. If `min.insync.replicas`
     /// exceeds a majority, "committed" means that that many replicas have the batch.
@@ -145,28 +141,28 @@ package final class Partition: @unchecked Sendable {
         to wait: ProduceWait,
         slot: Int
     ) {
-        let isDemanding = demand > 0 && point == .committed
+        let needsReplicas = requiredReplicas > 0 && point == .committed
         do {
-            if isDemanding { try checkInSync(batch) }
-            let (result, place) = try propose(
+            if needsReplicas { try checkInSync(batch) }
+            let (result, state) = try propose(
                 batch,
                 at: wait.arrival.cluster,
                 firstNewProducerID: firstNewProducerID,
                 bumpsEpoch: bumpsEpoch
             )
-            if place == .committed, !isDemanding { return wait.settle(slot, result) }
+            if state == .committed, !needsReplicas { return wait.settle(slot, result) }
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .acknowledgedAtAppend { return wait.settle(slot, result) }
             #endif
-            let last = place == .committed ? -1 : result.baseOffset + Int64(batch.lastOffsetDelta)
+            let last = state == .committed ? -1 : result.baseOffset + Int64(batch.lastOffsetDelta)
             let produce = expect(result, lastOffset: last, until: point, wait, slot)
-            switch place {
-            case .proposed(let index) where isDemanding: awaitDemand(produce, through: index)
+            switch state {
+            case .proposed(let index) where needsReplicas: awaitReplicas(produce, through: index)
             case .proposed(let index) where point == .written && !replica.isAlone:
                 purgatory.awaitDisk(produce, at: index)
             case .proposed: purgatory.awaitCommit(produce)
-            case .uncommitted where !isDemanding: purgatory.awaitCommit(ofRetry: produce)
-            case .uncommitted, .committed: awaitDemand(produce, through: nil)
+            case .uncommitted where !needsReplicas: purgatory.awaitCommit(ofRetry: produce)
+            case .uncommitted, .committed: awaitReplicas(produce, through: nil)
             }
         } catch {
             wait.settle(slot, error.result)
@@ -174,7 +170,7 @@ package final class Partition: @unchecked Sendable {
     }
 
     /// A batch's state in the log; the index of a retried batch is unknown.
-    private enum Place: Equatable {
+    private enum BatchState: Equatable {
         case proposed(LogIndex)
         case uncommitted
         case committed
@@ -192,8 +188,7 @@ package final class Partition: @unchecked Sendable {
             isSwept = true
             events.produceWaits(in: self)
         }
-        // The request's timeout is meant for replication; a wait for only the local disk gets extra
-        // time.
+        // The request's timeout is for replication; a wait for only the local disk gets extra time.
         let awaitsOnlyDisk = point == .written || replica.isAlone
         return ProducePurgatory.Produce(
             wait: wait,
@@ -208,7 +203,7 @@ package final class Partition: @unchecked Sendable {
         at now: Int64,
         firstNewProducerID: Int64,
         bumpsEpoch: Bool
-    ) throws(AppendError) -> (AppendResult, Place) {
+    ) throws(AppendError) -> (AppendResult, BatchState) {
         guard !hasFailed else { throw AppendError(failure) }
         // Check this before the sequence. Otherwise a producer's first batch would be refused, and
         // its later batches reported as out of order.
@@ -295,42 +290,41 @@ package final class Partition: @unchecked Sendable {
         return !isSwept
     }
 
-    /// Fails all waiting produces because the log cannot be written; their batches may still be
-    /// committed later.
+    /// Fails all waiting produces because the log is unwritable; their batches may still commit.
     func refuseProduces() { purgatory.failAll(with: .kafkaStorageError) }
 
     // MARK: More replicas than a majority
 
-    private func updateDemand() {
-        demand = isInternal ? 0 : replica.votersBeyondMajority(configuration.minInSyncReplicas)
-        finishDemanding()
+    private func updateRequiredReplicas() {
+        requiredReplicas =
+            isInternal ? 0 : replica.votersBeyondMajority(configuration.minInSyncReplicas)
+        completeReplicated()
     }
 
     /// Refuses a batch if fewer replicas are in sync than `min.insync.replicas` requires.
     private func checkInSync(_ batch: RecordBatch) throws(AppendError) {
         guard leaderEpoch != nil else { return }
         let count = replica.votersInSync(inSync)
-        guard count < demand else { return }
+        guard count < requiredReplicas else { return }
         log.producers.refuse(batch)
         throw AppendError(
             .notEnoughReplicas,
-            "replicas in sync: \(count); min.insync.replicas asks for \(demand)"
+            "replicas in sync: \(count); min.insync.replicas asks for \(requiredReplicas)"
         )
     }
 
-    /// Waits for the required replicas; `index` is `nil` for a retried batch, whose index is
-    /// unknown.
-    private func awaitDemand(_ produce: ProducePurgatory.Produce, through index: LogIndex?) {
+    /// Waits for the required replicas; `index` is `nil` for a retried batch.
+    private func awaitReplicas(_ produce: ProducePurgatory.Produce, through index: LogIndex?) {
         purgatory.awaitReplicas(produce, at: index ?? replica.info.lastIndex)
-        // The replicas may already have the batch, and then no later event would complete the
-        // produce.
-        if index == nil { finishDemanding() }
+        // The replicas may already have the batch, and then no later event completes the produce.
+        if index == nil { completeReplicated() }
     }
 
-    private func finishDemanding() {
+    private func completeReplicated() {
         guard purgatory.awaitsReplicas else { return }
         purgatory.replicated(
-            through: demand > 0 ? replica.index(heldBy: demand) : replica.lastIndex,
+            through: requiredReplicas > 0
+                ? replica.index(heldBy: requiredReplicas) : replica.lastIndex,
             committedBelow: log.logEndOffset.rawValue
         )
     }
@@ -339,7 +333,9 @@ package final class Partition: @unchecked Sendable {
     ///
     /// Their batches are in the log, and an idempotent producer may resend them.
     func refuseUnmet() {
-        guard purgatory.awaitsReplicas, replica.votersInSync(inSync) < demand else { return }
+        guard purgatory.awaitsReplicas, replica.votersInSync(inSync) < requiredReplicas else {
+            return
+        }
         purgatory.failAwaitingReplicas(with: .notEnoughReplicasAfterAppend)
     }
 
@@ -465,8 +461,7 @@ package final class Partition: @unchecked Sendable {
     /// reset its position.
     var outOfRange: ErrorCode { leaderEpoch == nil ? .notLeaderOrFollower : .offsetOutOfRange }
 
-    /// The error of a failed replica; if there are other replicas, it sends clients to look for
-    /// them.
+    /// The error of a failed replica; it sends clients to the other replicas, if there are any.
     private var failure: ErrorCode { replica.isAlone ? .kafkaStorageError : .notLeaderOrFollower }
 
     // MARK: Damage
@@ -543,7 +538,7 @@ extension Partition: ReplicaDelegate {
     }
 
     package func replica(_ replica: PartitionReplica, membershipChangedTo membership: Membership) {
-        updateDemand()
+        updateRequiredReplicas()
         fetches.changed()
         stateMachine.replicatedLog?.membershipChanged(to: membership)
     }
@@ -562,7 +557,7 @@ extension Partition: ReplicaDelegate {
         let end = log.logEndOffset.rawValue
         if nextOffset < end { nextOffset = end }
         purgatory.committed(below: end)
-        finishDemanding()
+        completeReplicated()
         if !rules.checksSequences,
             log.producers.producers.count > log.producers.transactions.open.count + 256
         {
@@ -576,7 +571,7 @@ extension Partition: ReplicaDelegate {
         }
     }
 
-    package func turnEnded(for replica: PartitionReplica) { finishDemanding() }
+    package func turnEnded(for replica: PartitionReplica) { completeReplicated() }
 
     package func releaseWanted(by replica: PartitionReplica) { events.releaseWanted(self) }
 

@@ -253,7 +253,7 @@ package actor PartitionShard: LoopActor {
         let stateMachine = PartitionStateMachine(
             log: log,
             states: features.states,
-            place: SnapshotPlace(
+            context: SnapshotContext(
                 loop: loop,
                 reader: environment.coldReader,
                 writer: environment.segmentWriter,

@@ -7,7 +7,7 @@ import Raft
 import RaftRuntime
 
 /// The resources for sending and receiving a partition's log as a snapshot.
-struct SnapshotPlace: Sendable {
+struct SnapshotContext: Sendable {
     let loop: EventLoop
     /// The worker that reads the segments to send.
     let reader: Worker
@@ -23,7 +23,7 @@ extension PartitionStateMachine: LogStateMachine {
     var appendedBytes: Int { log.appendedBytes }
 
     var pipelinesSnapshots: Bool {
-        (place.shard?.environment.featureLevel() ?? .initial) >= .level4
+        (context.shard?.environment.featureLevel() ?? .initial) >= .level4
     }
 }
 
@@ -32,17 +32,17 @@ final class PartitionSnapshotSource: SnapshotSource {
     let index: LogIndex
     let term: Term
     private let snapshot: LogSnapshot
-    private let place: SnapshotPlace
+    private let context: SnapshotContext
 
-    init(_ snapshot: LogSnapshot, _ place: SnapshotPlace) {
+    init(_ snapshot: LogSnapshot, _ context: SnapshotContext) {
         self.snapshot = snapshot
-        self.place = place
+        self.context = context
         index = LogIndex(snapshot.raftIndex)
         term = Term(UInt64(snapshot.raftTerm))
     }
 
     deinit {
-        place.writer.execute { [snapshot] in
+        context.writer.execute { [snapshot] in
             // Files that cannot be removed here are removed when the partition is next opened.
             try? snapshot.release()
         }
@@ -56,13 +56,13 @@ final class PartitionSnapshotSource: SnapshotSource {
         count: Int,
         _ completion: @escaping @Sendable (Result<ByteSlice, any Error>) -> Void
     ) {
-        place.reader.execute { [snapshot, place] in
+        context.reader.execute { [snapshot, context] in
             let result = Result { try snapshot.read(at: offset, count: count) }
-            place.loop.execute {
+            context.loop.execute {
                 completion(result)
                 guard case .failure(let damage as SegmentDamage) = result else { return }
-                place.shard?.onLoop { shard in
-                    guard let partition = shard.partition(ofGroup: place.groupID) else { return }
+                context.shard?.onLoop { shard in
+                    guard let partition = shard.partition(ofGroup: context.groupID) else { return }
                     partition.report(damage)
                 }
             }
@@ -76,22 +76,22 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     // writer.
     private let stateMachine: PartitionStateMachine
     private let intake: LogSnapshotIntake
-    private let place: SnapshotPlace
+    private let context: SnapshotContext
     private let limiter: LogLimiter
     private(set) var received: UInt64 = 0
 
     init(
         _ stateMachine: PartitionStateMachine,
         _ metadata: SnapshotMetadata,
-        _ place: SnapshotPlace
+        _ context: SnapshotContext
     ) {
         self.stateMachine = stateMachine
-        self.place = place
-        limiter = LogLimiter(every: .seconds(10), clock: place.loop.clock)
+        self.context = context
+        limiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
         // A replicated state is loaded from all of the new log, so no part of it may be unchecked.
         let keepsPrefix = !stateMachine.wantsWholeSnapshots && stateMachine.replicatedLog == nil
         intake = LogSnapshotIntake(
-            directory: place.directory,
+            directory: context.directory,
             raftIndex: metadata.index.rawValue,
             membership: MembershipCoding.encoded(metadata.membership),
             configuration: stateMachine.log.configuration,
@@ -104,13 +104,13 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         isLast: Bool,
         _ completion: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
-        place.writer.execute { [self] in
+        context.writer.execute { [self] in
             let result = Result { () throws -> UInt64 in
                 try intake.write(bytes)
                 if isLast { try intake.checkWhole() }
                 return intake.next
             }
-            place.loop.execute { [self] in
+            context.loop.execute { [self] in
                 switch result {
                 case .success(let next): received = next
                 case .failure(let error):
@@ -127,7 +127,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         // A running flush ends before the install, and none begins until the log is replaced.
         stateMachine.log.beginReplacing()
         let loader = stateMachine.replicatedLog?.makeLoader()
-        place.writer.execute { [self] in
+        context.writer.execute { [self] in
             let result = Result {
                 // Load first, because the install cannot be undone.
                 do {
@@ -138,7 +138,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
                 }
                 return try intake.install()
             }
-            place.loop.execute { [self] in
+            context.loop.execute { [self] in
                 switch result {
                 case .success(let replacement):
                     stateMachine.restored(to: replacement)
@@ -155,10 +155,10 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
 
     private func report(_ error: any Error) {
         limiter.limited { suppressed in
-            place.log.error(
+            context.log.error(
                 "a snapshot could not replace a partition's log",
                 [
-                    "directory": place.directory.path, "error": "\(error)",
+                    "directory": context.directory.path, "error": "\(error)",
                     "suppressed": "\(suppressed)",
                 ]
             )
@@ -166,7 +166,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     }
 
     func discard() {
-        place.writer.execute { [intake] in
+        context.writer.execute { [intake] in
             // On failure, the files are removed when the partition is next opened or another
             // snapshot arrives.
             try? intake.discard()

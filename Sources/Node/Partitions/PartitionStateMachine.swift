@@ -35,13 +35,13 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
     var sharesTrimmedLog = false
     private let clock: any Clock
-    let place: SnapshotPlace
+    let context: SnapshotContext
 
-    init(log: PartitionLog, states: [any PartitionState.Type], place: SnapshotPlace) {
+    init(log: PartitionLog, states: [any PartitionState.Type], context: SnapshotContext) {
         self.log = log
         self.states = states
-        self.place = place
-        clock = place.shard?.environment.clusterClock ?? place.loop.clock
+        self.context = context
+        clock = context.shard?.environment.clusterClock ?? context.loop.clock
         lastApplied = .zero
     }
 
@@ -125,12 +125,12 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     /// Opens a snapshot of the segments; the Raft log has the later entries.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
         guard log.trimmed == nil || sharesTrimmedLog else { throw SnapshotWithheld() }
-        let format = place.shard?.environment.logFormat() ?? .initial
-        return PartitionSnapshotSource(log.snapshot(format: format), place)
+        let format = context.shard?.environment.logFormat() ?? .initial
+        return PartitionSnapshotSource(log.snapshot(format: format), context)
     }
 
     func makeSnapshotSink(_ metadata: SnapshotMetadata) throws -> any SnapshotSink {
-        PartitionSnapshotSink(self, metadata, place)
+        PartitionSnapshotSink(self, metadata, context)
     }
 
     func restored(to replacement: LogReplacement) {

@@ -27,8 +27,8 @@ struct ClusterBatch {
                 next += 1
             }
             guard !inFlight.isEmpty else { break }
-            let place = Subprocess.awaitAny(of: inFlight.map(\.process))
-            let (seed, process) = inFlight.remove(at: place)
+            let index = Subprocess.awaitAny(of: inFlight.map(\.process))
+            let (seed, process) = inFlight.remove(at: index)
             ended[seed] = try process.finish()
             while let end = ended.removeValue(forKey: taken) {
                 take(taken, end)

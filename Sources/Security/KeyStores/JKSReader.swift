@@ -45,7 +45,7 @@ struct JKSReader {
             try reader.skip(8)
             if tag == 1 { protectedKeys.append(try readBytes()) }
             let chainLength = try tag == 1 ? reader.readUInt32() : 1
-            for place in 0..<chainLength { try readCertificate(isTrusted: place == 0) }
+            for index in 0..<chainLength { try readCertificate(isTrusted: index == 0) }
         }
     }
 

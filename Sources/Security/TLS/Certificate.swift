@@ -56,8 +56,8 @@ final class Certificate {
         guard let found = X509_get_ext_d2i(x509, NID_subject_alt_name, nil, nil) else { return [] }
         let names = OpaquePointer(found)
         defer { GENERAL_NAMES_free(names) }
-        return (0..<chronik_tls_name_count(names)).compactMap { place in
-            guard let name = chronik_tls_name(names, place) else { return nil }
+        return (0..<chronik_tls_name_count(names)).compactMap { index in
+            guard let name = chronik_tls_name(names, index) else { return nil }
             var count: Int32 = 0
             if let text = chronik_tls_dns_name(name, &count) {
                 let bytes = UnsafeBufferPointer(start: text, count: Int(count))

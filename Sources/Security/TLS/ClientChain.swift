@@ -32,11 +32,11 @@ final class ClientChain: PresentedChain, @unchecked Sendable {
     init?(presentedOn socket: TLSSocket) {
         guard let own = socket.certificate else { return nil }
         let issuers = SSL_get_peer_cert_chain(socket.ssl)
-        let places = (0..<max(0, OPENSSL_sk_num(issuers))).prefix(Self.maxCertificates - 1)
+        let indices = (0..<max(0, OPENSSL_sk_num(issuers))).prefix(Self.maxCertificates - 1)
         certificates =
             [own]
-            + places.compactMap { place -> Certificate? in
-                guard let x509 = OpaquePointer(OPENSSL_sk_value(issuers, place)),
+            + indices.compactMap { index -> Certificate? in
+                guard let x509 = OpaquePointer(OPENSSL_sk_value(issuers, index)),
                     X509_up_ref(x509) == 1
                 else { return nil }
                 return Certificate(owning: x509)

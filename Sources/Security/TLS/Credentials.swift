@@ -56,13 +56,13 @@ final class Credentials: @unchecked Sendable {
     }
 
     private func useCertificates(_ file: String) throws(TLSError) {
-        for (place, certificate) in chain.enumerated() {
+        for (index, certificate) in chain.enumerated() {
             let taken =
-                place == 0
+                index == 0
                 ? SSL_CTX_use_certificate(context, certificate.x509)
                 : chronik_tls_add_chain(context, certificate.x509)
             guard taken == 1 else {
-                let name = place == 0 ? "the certificate" : "certificate \(place + 1) of the chain"
+                let name = index == 0 ? "the certificate" : "certificate \(index + 1) of the chain"
                 throw .unusable(
                     file: file,
                     reason: "\(ErrorQueue.take().text); issue \(name) again, signed with SHA-256 "

@@ -38,8 +38,8 @@ final class Identity {
         }
         isPlainPEM = own === all[0] && !KeyStore.isBinary(contents.certificate)
         chain = [own]
-        for place in 0..<Self.maxChainLength where place < chain.count {
-            let issuers = all.filter(chain[place].isIssued(by:))
+        for index in 0..<Self.maxChainLength where index < chain.count {
+            let issuers = all.filter(chain[index].isIssued(by:))
             append(issuers.sorted { $0.validUntil > $1.validUntil })
         }
         // A file in this form is meant as a chain, so that a gap in it is reported. A key store

@@ -15,7 +15,7 @@ package struct HistoryChecker {
     private var ledger: ProduceLedger
     private var transactions = TransactionLedger()
     private var replicas: [TopicPartition: [ReplicaContent]] = [:]
-    private var places: [TopicPartition] = []
+    private var topicPartitions: [TopicPartition] = []
     private var hasFaults = false
     private var onlyRule: HistoryViolation.Rule?
     package private(set) var violations: [HistoryViolation] = []
@@ -64,9 +64,9 @@ package struct HistoryChecker {
 
     private mutating func check() {
         readEvents()
-        places = replicas.keys.sorted()
-        for place in places {
-            let all = replicas[place] ?? []
+        topicPartitions = replicas.keys.sorted()
+        for partition in topicPartitions {
+            let all = replicas[partition] ?? []
             for replica in all {
                 for damage in replica.damage {
                     violate(.damagedBatch, "\(replica.name): \(damage)")
@@ -81,12 +81,12 @@ package struct HistoryChecker {
         let (losses, allEvents) = (losses, allEvents)
         report { losses.check(allEvents, $0) }
         checkAcknowledged()
-        for place in places where !compacted.contains(place.topic) {
-            for replica in replicas[place] ?? [] {
-                checkContents(replica.sortedRecords, of: place, named: replica.name)
+        for partition in topicPartitions where !compacted.contains(partition.topic) {
+            for replica in replicas[partition] ?? [] {
+                checkContents(replica.sortedRecords, of: partition, named: replica.name)
             }
         }
-        let all = places.flatMap { replicas[$0] ?? [] }
+        let all = topicPartitions.flatMap { replicas[$0] ?? [] }
         let outcomes = TransactionOutcomes(events, transactions, ledger, all)
         checkTransactions(outcomes)
         checkCompacted(outcomes)
@@ -113,17 +113,17 @@ package struct HistoryChecker {
             if let wrong = transactions.take(event, at: now) { violate(.malformedHistory, wrong) }
             switch event.what {
             case .fault: hasFaults = true
-            case .replica(let node, let place, let low, let high, let batches):
-                let isCompacted = compacted.contains(place.topic)
-                replicas[place, default: []].append(
+            case .replica(let node, let partition, let low, let high, let batches):
+                let isCompacted = compacted.contains(partition.topic)
+                replicas[partition, default: []].append(
                     ReplicaContent(
                         node,
-                        place,
+                        partition,
                         low,
                         high,
                         batches,
                         isCompacted: isCompacted,
-                        skipped: losses.skipped(in: place)
+                        skipped: losses.skipped(in: partition)
                     )
                 )
             default: break
@@ -151,7 +151,7 @@ package struct HistoryChecker {
         var checks = CompactionChecks(events, ledger, outcomes, replicas, hasFaults: hasFaults)
         for log in checks.sortedLogs {
             let values = log.records.map(\.entry).filter { $0.value != nil }
-            checkContents(values, of: log.place, named: "\(log.place)")
+            checkContents(values, of: log.topicPartition, named: "\(log.topicPartition)")
         }
         report { checks.check($0) }
     }
@@ -161,7 +161,7 @@ package struct HistoryChecker {
     private mutating func checkAcknowledged() {
         for produce in ledger.produces where !compacted.contains(produce.topic) {
             guard let offset = ledger.acknowledgedOffset(of: produce, hasFaults: hasFaults),
-                let place = produce.place, let all = replicas[place]
+                let partition = produce.topicPartition, let all = replicas[partition]
             else { continue }
             for replica in all where offset >= replica.low {
                 let entry = replica.records[offset]
@@ -184,7 +184,7 @@ package struct HistoryChecker {
         if others == [offset] { there = "there with another value" }
         violate(
             .acknowledgedRecordLost,
-            "\(produce.name) was acknowledged at offset \(offset) of \(replica.place);"
+            "\(produce.name) was acknowledged at offset \(offset) of \(replica.topicPartition);"
                 + " on node \(replica.node) it is \(there)"
         )
     }
@@ -193,19 +193,19 @@ package struct HistoryChecker {
     /// that.
     private mutating func checkContents(
         _ entries: [HistoryEvent.Entry],
-        of place: TopicPartition,
+        of partition: TopicPartition,
         named name: String
     ) {
-        guard ledger.topics.contains(place.topic) else { return }
+        guard ledger.topics.contains(partition.topic) else { return }
         var seen: [String: Int64] = [:]
         var newest: [String: Int] = [:]
         for entry in entries {
             // The description is built only for a violation.
             var at: String { "\(name) at \(entry.offset)" }
-            let label = ledger.label(in: place.topic, key: entry.key, value: entry.value)
+            let label = ledger.label(in: partition.topic, key: entry.key, value: entry.value)
             guard let key = label, let produce = ledger[key], produce.key == entry.key,
-                produce.topic == place.topic,
-                produce.partition ?? place.partition == place.partition
+                produce.topic == partition.topic,
+                produce.partition ?? partition.partition == partition.partition
             else {
                 violate(.phantomRecord, "\(at): nobody sent \(label ?? "null") there")
                 continue
@@ -235,19 +235,19 @@ package struct HistoryChecker {
     private mutating func checkSends() {
         struct Lane: Hashable {
             let process: String
-            let place: TopicPartition
+            let topicPartition: TopicPartition
         }
         var newest: [Lane: (offset: Int64, id: Int)] = [:]
         for produce in ledger.produces where produce.outcome == .ok {
             let guarantee = ledger.producer(produce.process)
             guard guarantee.isIdempotent || guarantee.isOrdered, let offset = produce.offset,
-                offset >= 0, let place = produce.place
+                offset >= 0, let partition = produce.topicPartition
             else { continue }
-            let lane = Lane(process: produce.process, place: place)
+            let lane = Lane(process: produce.process, topicPartition: partition)
             if let before = newest[lane], offset <= before.offset {
                 violate(
                     .sendOutOfOrder,
-                    "\(produce.name) was acknowledged at \(offset) of \(place),"
+                    "\(produce.name) was acknowledged at \(offset) of \(partition),"
                         + " \(before.id) before it at \(before.offset)"
                 )
             }
@@ -279,15 +279,16 @@ package struct HistoryChecker {
         var known: [TopicPartition: [Int64: Known]] = [:]
         var found: [String] = []
         let compacted = compacted
-        func isAt(_ place: TopicPartition, _ offset: Int64, _ key: String?, _ how: String) {
+        func isAt(_ topicPartition: TopicPartition, _ offset: Int64, _ key: String?, _ how: String)
+        {
             // In a compacted topic keys repeat, so ``CompactedLog`` compares whole records.
-            if compacted.contains(place.topic) { return }
-            if let before = known[place]?[offset] {
+            if compacted.contains(topicPartition.topic) { return }
+            if let before = known[topicPartition]?[offset] {
                 guard before.key != key else { return }
                 let (new, old) = (key ?? "null", before.key ?? "null")
-                found.append("\(place) at \(offset): \(how) \(new), \(before.how) \(old)")
+                found.append("\(topicPartition) at \(offset): \(how) \(new), \(before.how) \(old)")
             } else {
-                known[place, default: [:]][offset] = Known(key: key, how: how)
+                known[topicPartition, default: [:]][offset] = Known(key: key, how: how)
             }
         }
         for event in allEvents {
@@ -296,10 +297,12 @@ package struct HistoryChecker {
                 guard let produce = ledger.produce(process, id),
                     ledger.producer(process).acks == .all
                 else { continue }
-                let place = TopicPartition(topic: produce.topic, partition: partition)
-                isAt(place, offset, produce.key, "acknowledged was")
-            case .poll(let process, let place, let entries):
-                for entry in entries { isAt(place, entry.offset, entry.key, "\(process) read") }
+                let topicPartition = TopicPartition(topic: produce.topic, partition: partition)
+                isAt(topicPartition, offset, produce.key, "acknowledged was")
+            case .poll(let process, let topicPartition, let entries):
+                for entry in entries {
+                    isAt(topicPartition, entry.offset, entry.key, "\(process) read")
+                }
             default: continue
             }
         }

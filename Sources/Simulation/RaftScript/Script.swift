@@ -47,36 +47,40 @@ package struct Script: Sendable {
     package init(parsing text: String) throws(ScriptError) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
             .map { $0.last == "\r" ? String($0.dropLast()) : String($0) }
-        var place = 0
-        while place < lines.count {
-            let line = lines[place].trimmed
-            place += 1
+        var position = 0
+        while position < lines.count {
+            let line = lines[position].trimmed
+            position += 1
             if line.isEmpty || line.hasPrefix("#") { continue }
-            var directive = try Self.parse(line, at: place)
+            var directive = try Self.parse(line, at: position)
             var input: [String] = []
-            while place < lines.count, lines[place] != "----", !lines[place].trimmed.isEmpty {
-                input.append(lines[place])
-                place += 1
+            while position < lines.count, lines[position] != "----",
+                !lines[position].trimmed.isEmpty
+            {
+                input.append(lines[position])
+                position += 1
             }
             directive.input = input.joined(separator: "\n")
             directives.append(directive)
-            if place < lines.count, lines[place] == "----" {
-                place = Self.end(ofOutputAt: place + 1, in: lines)
+            if position < lines.count, lines[position] == "----" {
+                position = Self.end(ofOutputAt: position + 1, in: lines)
             }
         }
     }
 
     private static func end(ofOutputAt start: Int, in lines: [String]) -> Int {
-        var place = start
-        if place < lines.count, lines[place] == "----" {
-            place += 1
-            while place + 1 < lines.count, lines[place] != "----" || lines[place + 1] != "----" {
-                place += 1
+        var position = start
+        if position < lines.count, lines[position] == "----" {
+            position += 1
+            while position + 1 < lines.count,
+                lines[position] != "----" || lines[position + 1] != "----"
+            {
+                position += 1
             }
-            return min(place + 2, lines.count)
+            return min(position + 2, lines.count)
         }
-        while place < lines.count, !lines[place].isEmpty { place += 1 }
-        return place
+        while position < lines.count, !lines[position].isEmpty { position += 1 }
+        return position
     }
 
     private static func parse(_ line: String, at number: Int) throws(ScriptError) -> Directive {

@@ -43,14 +43,14 @@ package struct ScriptCluster {
         case "stabilize":
             try stabilize(directive)
         case "process-ready":
-            for place in try places(directive) { processReady(place) }
+            for slot in try slots(directive) { processReady(slot) }
         case "process-append-thread":
-            for place in try places(directive) { network += replicas[place].processAppendThread() }
+            for slot in try slots(directive) { network += replicas[slot].processAppendThread() }
         case "process-apply-thread":
-            for place in try places(directive) { network += replicas[place].processApplyThread() }
+            for slot in try slots(directive) { network += replicas[slot].processApplyThread() }
         case "transfer-leadership":
-            let source = try place(directive, key: "from")
-            let target = replicas[try place(directive, key: "to")].id
+            let source = try slot(directive, key: "from")
+            let target = replicas[try slot(directive, key: "to")].id
             try? replicas[source].node.transferLeadership(to: target)
         default:
             try runAtOne(directive)
@@ -59,33 +59,33 @@ package struct ScriptCluster {
 
     /// Directives that concern one replica, the first number they name.
     private mutating func runAtOne(_ directive: Directive) throws(ScriptError) {
-        let place = try place(directive, word: 0)
+        let slot = try slot(directive, word: 0)
         switch directive.command {
         case "campaign":
-            replicas[place].node.campaign()
+            replicas[slot].node.campaign()
         case "forget-leader":
-            replicas[place].node.forgetLeader()
+            replicas[slot].node.forgetLeader()
         case "propose":
-            propose(directive.words.dropFirst().joined(separator: " "), at: place)
+            propose(directive.words.dropFirst().joined(separator: " "), at: slot)
         case "propose-conf-change":
-            try proposeChange(directive, at: place)
+            try proposeChange(directive, at: slot)
         case "tick-election":
-            for _ in 0..<Self.electionTicks { replicas[place].node.tick() }
+            for _ in 0..<Self.electionTicks { replicas[slot].node.tick() }
         case "tick-heartbeat":
-            for _ in 0..<Self.heartbeatTicks { replicas[place].node.tick() }
+            for _ in 0..<Self.heartbeatTicks { replicas[slot].node.tick() }
         case "set-randomized-election-timeout":
-            replicas[place].node.setElectionTimeout(ticks: try number(directive, key: "timeout"))
+            replicas[slot].node.setElectionTimeout(ticks: try number(directive, key: "timeout"))
         case "compact":
             let index = LogIndex(UInt64(try number(directive, word: 1)))
-            guard index <= replicas[place].node.applied, replicas[place].log.compact(through: index)
+            guard index <= replicas[slot].node.applied, replicas[slot].log.compact(through: index)
             else {
                 throw ScriptError(line: directive.line, reason: "nothing to compact at \(index)")
             }
         case "report-unreachable":
-            let peer = replicas[try self.place(directive, word: 1)].id
-            replicas[place].node.reportUnreachable(peer)
+            let peer = replicas[try self.slot(directive, word: 1)].id
+            replicas[slot].node.reportUnreachable(peer)
         case "send-snapshot":
-            try sendSnapshot(directive, from: place)
+            try sendSnapshot(directive, from: slot)
         default:
             throw ScriptError(line: directive.line, reason: "no directive \(directive.command)")
         }
@@ -93,12 +93,12 @@ package struct ScriptCluster {
 
     // MARK: - Proposing
 
-    private mutating func propose(_ text: String, at place: Int) {
+    private mutating func propose(_ text: String, at slot: Int) {
         let payload = RaftPayload(copying: Array(text.utf8))
         do throws(RaftProposalError) {
-            try replicas[place].node.propose(payload)
+            try replicas[slot].node.propose(payload)
         } catch .notLeader {
-            try? replicas[place].node.forwardProposal([payload])
+            try? replicas[slot].node.forwardProposal([payload])
         } catch {
             // Dropped, as a client would find out by waiting.
         }
@@ -106,15 +106,15 @@ package struct ScriptCluster {
 
     private mutating func proposeChange(
         _ directive: Directive,
-        at place: Int
+        at slot: Int
     ) throws(ScriptError) {
         let change = try change(directive)
         do throws(RaftProposalError) {
-            try replicas[place].node.propose(change)
+            try replicas[slot].node.propose(change)
         } catch .notLeader {
-            try? replicas[place].node.forwardProposal(change)
+            try? replicas[slot].node.forwardProposal(change)
         } catch {
-            replicas[place].refused(error)
+            replicas[slot].refused(error)
         }
     }
 
@@ -143,10 +143,10 @@ package struct ScriptCluster {
 
     private mutating func sendSnapshot(
         _ directive: Directive,
-        from place: Int
+        from slot: Int
     ) throws(ScriptError) {
-        let target = replicas[try self.place(directive, word: 1)].id
-        let source = replicas[place]
+        let target = replicas[try self.slot(directive, word: 1)].id
+        let source = replicas[slot]
         guard let snapshot = source.log.latestSnapshot else { return }
         let message = Message(
             from: source.id,
@@ -159,13 +159,13 @@ package struct ScriptCluster {
 
     // MARK: - Moving on
 
-    private mutating func processReady(_ place: Int) {
-        network += replicas[place].processReady()
+    private mutating func processReady(_ slot: Int) {
+        network += replicas[slot].processReady()
     }
 
     private mutating func deliver(_ directive: Directive) throws(ScriptError) {
         let type = directive.values("type")?.first
-        for place in try places(directive) { deliver(to: replicas[place].id, type: type) }
+        for slot in try slots(directive) { deliver(to: replicas[slot].id, type: type) }
         for word in directive.values("drop") ?? [] {
             guard let id = UInt64(word) else {
                 throw ScriptError(line: directive.line, reason: "no replica \(word)")
@@ -184,33 +184,33 @@ package struct ScriptCluster {
             message.to == id && (type == nil || MessageState(message).type == type)
         }
         let mine = network.filter(concerns)
-        guard !mine.isEmpty, let place = replicas.firstIndex(where: { $0.id == id }) else {
+        guard !mine.isEmpty, let slot = replicas.firstIndex(where: { $0.id == id }) else {
             return false
         }
         network.removeAll(where: concerns)
-        for message in mine { replicas[place].deliver(message) }
+        for message in mine { replicas[slot].deliver(message) }
         return true
     }
 
     private mutating func stabilize(_ directive: Directive) throws(ScriptError) {
-        var places = try places(directive)
-        if places.isEmpty { places = Array(replicas.indices) }
+        var slots = try slots(directive)
+        if slots.isEmpty { slots = Array(replicas.indices) }
         for _ in 0..<100_000 {
             var isDone = true
-            for place in places where replicas[place].node.hasReady {
-                processReady(place)
+            for slot in slots where replicas[slot].node.hasReady {
+                processReady(slot)
                 isDone = false
             }
-            for place in places where deliver(to: replicas[place].id) { isDone = false }
-            for place in places where !replicas[place].appendWork.isEmpty {
-                while !replicas[place].appendWork.isEmpty {
-                    network += replicas[place].processAppendThread()
+            for slot in slots where deliver(to: replicas[slot].id) { isDone = false }
+            for slot in slots where !replicas[slot].appendWork.isEmpty {
+                while !replicas[slot].appendWork.isEmpty {
+                    network += replicas[slot].processAppendThread()
                 }
                 isDone = false
             }
-            for place in places where !replicas[place].applyWork.isEmpty {
-                while !replicas[place].applyWork.isEmpty {
-                    network += replicas[place].processApplyThread()
+            for slot in slots where !replicas[slot].applyWork.isEmpty {
+                while !replicas[slot].applyWork.isEmpty {
+                    network += replicas[slot].processApplyThread()
                 }
                 isDone = false
             }
@@ -222,28 +222,28 @@ package struct ScriptCluster {
     // MARK: - Reading arguments
 
     /// The replicas named by words.
-    private func places(_ directive: Directive) throws(ScriptError) -> [Int] {
-        var places: [Int] = []
-        for word in directive.words { places.append(try place(word, directive)) }
-        return places
+    private func slots(_ directive: Directive) throws(ScriptError) -> [Int] {
+        var slots: [Int] = []
+        for word in directive.words { slots.append(try slot(word, directive)) }
+        return slots
     }
 
-    private func place(_ directive: Directive, word: Int) throws(ScriptError) -> Int {
+    private func slot(_ directive: Directive, word: Int) throws(ScriptError) -> Int {
         let words = directive.words
         guard word < words.count else {
             throw ScriptError(line: directive.line, reason: "it names no replica")
         }
-        return try place(words[word], directive)
+        return try slot(words[word], directive)
     }
 
-    private func place(_ directive: Directive, key: String) throws(ScriptError) -> Int {
+    private func slot(_ directive: Directive, key: String) throws(ScriptError) -> Int {
         guard let value = directive.values(key)?.first else {
             throw ScriptError(line: directive.line, reason: "\(key) is missing")
         }
-        return try place(value, directive)
+        return try slot(value, directive)
     }
 
-    private func place(_ word: String, _ directive: Directive) throws(ScriptError) -> Int {
+    private func slot(_ word: String, _ directive: Directive) throws(ScriptError) -> Int {
         guard let id = Int(word), id >= 1, id <= replicas.count else {
             throw ScriptError(line: directive.line, reason: "no replica \(word)")
         }

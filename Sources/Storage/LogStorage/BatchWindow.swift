@@ -57,47 +57,47 @@ struct BatchWindow {
 
     /// Reads the batches that overlap `offsets`, whose first offset must be in memory.
     func read(_ offsets: Range<Offset>, maxBytes: Int, minOneBatch: Bool) -> ReadBatches {
-        var place = place(of: offsets.lowerBound.rawValue)
+        var index = batchIndex(of: offsets.lowerBound.rawValue)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .fetchSkips, offsets.lowerBound.rawValue % 64 == 63 {
-            place = min(place + 1, slots.count - 1)
+            index = min(index + 1, slots.count - 1)
         }
         #endif
-        let limit = slots[place...].firstPlace { $0.baseOffset >= offsets.upperBound.rawValue }
-        while place < limit - 1, slots[place].isGap { place += 1 }
-        var (after, count, copied) = (place, 0, 0)
-        for next in place..<limit where next == place || !slots[next].isGap {
+        let limit = slots[index...].firstPosition { $0.baseOffset >= offsets.upperBound.rawValue }
+        while index < limit - 1, slots[index].isGap { index += 1 }
+        var (after, count, copied) = (index, 0, 0)
+        for next in index..<limit where next == index || !slots[next].isGap {
             let length = slots[next].bytes.count
-            guard count + length <= maxBytes || (minOneBatch && next == place) else { break }
+            guard count + length <= maxBytes || (minOneBatch && next == index) else { break }
             count += length
             if length < ByteWriter.spliceThreshold { copied += length }
             after = next + 1
         }
-        guard after > place else { return ReadBatches(ByteRope(), end: offsets.lowerBound) }
+        guard after > index else { return ReadBatches(ByteRope(), end: offsets.lowerBound) }
         let end = Offset(slots[after - 1].nextOffset)
-        guard after - place > 1 else {
-            return ReadBatches(ByteRope(slots[place].bytes), end: end, isGap: slots[place].isGap)
+        guard after - index > 1 else {
+            return ReadBatches(ByteRope(slots[index].bytes), end: end, isGap: slots[index].isGap)
         }
         guard copied > 0 else {
             var rope = ByteRope()
-            for slot in slots[place..<after] where !slot.isGap { rope.append(slot.bytes) }
+            for slot in slots[index..<after] where !slot.isGap { rope.append(slot.bytes) }
             return ReadBatches(rope, end: end)
         }
         // Small batches are copied into one piece, and large ones are passed without a copy.
         var out = ByteWriter(capacity: copied)
-        for slot in slots[place..<after] where !slot.isGap { out.write(slot.bytes) }
+        for slot in slots[index..<after] where !slot.isGap { out.write(slot.bytes) }
         return ReadBatches(out.finish(), end: end)
     }
 
     /// Bytes from the batch that holds an offset to the end.
     func bytes(from offset: Offset) -> Int {
-        let place = place(of: offset.rawValue)
-        guard place < slots.count else { return 0 }
-        return end - slots[place].end + slots[place].bytes.count
+        let index = batchIndex(of: offset.rawValue)
+        guard index < slots.count else { return 0 }
+        return end - slots[index].end + slots[index].bytes.count
     }
 
     /// The index of the batch that holds an offset, which is the first that ends after it.
-    private func place(of offset: Int64) -> Int {
+    private func batchIndex(of offset: Int64) -> Int {
         // Most readers are near the end, and older slots are not in the processor's cache.
         var (low, high) = (max(first, slots.count - 4), slots.count)
         if low > first, slots[low - 1].nextOffset > offset { (low, high) = (first, low - 1) }
@@ -110,13 +110,13 @@ struct BatchWindow {
 
     /// The first batch with at least `timestamp`, starting at the one that holds `offset`.
     func firstBatch(from offset: Offset, reaching timestamp: Int64) -> RecordBatch? {
-        slots[place(of: offset.rawValue)...].first { $0.maxTimestamp >= timestamp }
+        slots[batchIndex(of: offset.rawValue)...].first { $0.maxTimestamp >= timestamp }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
     /// The batch with the largest timestamp, starting at the one that holds `offset`.
     func batchOfMaxTimestamp(from offset: Offset) -> RecordBatch? {
-        slots[place(of: offset.rawValue)...].max { $0.maxTimestamp < $1.maxTimestamp }
+        slots[batchIndex(of: offset.rawValue)...].max { $0.maxTimestamp < $1.maxTimestamp }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
@@ -124,14 +124,14 @@ struct BatchWindow {
     /// total.
     func batches(from offset: Offset, maxBytes: Int) -> [RecordBatch] {
         let start = end - bytes(from: offset)
-        return slots[place(of: offset.rawValue)...]
+        return slots[batchIndex(of: offset.rawValue)...]
             .prefix { $0.end - $0.bytes.count - start < maxBytes }
             .map { RecordBatch(committed: $0.bytes) }
     }
 
     /// The batches from the one that holds an offset on.
     func batches(from offset: Offset) -> some Sequence<RecordBatch> {
-        slots[place(of: offset.rawValue)...].lazy.map { RecordBatch(committed: $0.bytes) }
+        slots[batchIndex(of: offset.rawValue)...].lazy.map { RecordBatch(committed: $0.bytes) }
     }
 
     var unflushed: [RecordBatch] {
@@ -174,12 +174,12 @@ struct BatchWindow {
             firstUnflushed -= first
             first = 0
         } else {
-            for place in start..<first {
-                slots[place] = Slot(
+            for index in start..<first {
+                slots[index] = Slot(
                     baseOffset: 0,
-                    nextOffset: slots[place].nextOffset,
+                    nextOffset: slots[index].nextOffset,
                     maxTimestamp: -1,
-                    end: slots[place].end,
+                    end: slots[index].end,
                     bytes: ByteSlice()
                 )
             }

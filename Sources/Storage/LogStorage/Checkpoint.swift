@@ -373,16 +373,16 @@ package struct Checkpoint: Sendable, Equatable {
     private mutating func takeOwnSections(_ directory: SegmentDirectory?) throws(MalformedBytes) {
         if let directory, let section = sections[.generations] {
             var reader = ByteReader(section)
-            for place in segments.indices {
-                let base = segments[place].baseOffset
-                segments[place].files = directory.segment(at: base, generation: try reader.read())
+            for index in segments.indices {
+                let base = segments[index].baseOffset
+                segments[index].files = directory.segment(at: base, generation: try reader.read())
             }
         }
         if let section = sections[.logAppendTimes] {
             var reader = ByteReader(section)
             for (id, var producer) in producers.sorted(by: { $0.key < $1.key }) {
-                for place in producer.recent.indices {
-                    producer.recent[place].logAppendTime = try reader.read()
+                for index in producer.recent.indices {
+                    producer.recent[index].logAppendTime = try reader.read()
                 }
                 producers[id] = producer
             }

@@ -45,7 +45,7 @@ extension Checkpoint {
         }
         // Use the current remote log, which may cover many more segments than the stored one.
         self.init(afterRemovalsOf: log)
-        let uploaded = segments.firstPlace { $0.nextOffset > log.remote.end }
+        let uploaded = segments.firstPosition { $0.nextOffset > log.remote.end }
         if uploaded > 0 { CoverageMark.snapshotSkipsRemote.hit() }
         segments.removeFirst(uploaded)
         #if CHRONIK_PLANT

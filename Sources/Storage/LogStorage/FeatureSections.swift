@@ -99,7 +99,7 @@ package struct FeatureSections: Sendable, Equatable {
     }
 
     package mutating func truncate(at end: Int64) {
-        for place in opened.indices { opened[place].truncate(at: end) }
+        for index in opened.indices { opened[index].truncate(at: end) }
     }
 
     mutating func forgetRecords() {

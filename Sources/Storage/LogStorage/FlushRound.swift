@@ -54,14 +54,14 @@ package struct FlushRound: Sendable {
         let pacer = isPaced ? FlushPacer(for: work.map(\.directory.place)) : nil
         let volume = openVolume()
         var (shared, others): ([Int], [Int]) = ([], [])
-        for (place, flush) in work.enumerated() {
+        for (index, flush) in work.enumerated() {
             if let volume, !flush.syncsAlone, volume.contains(flush.directory.path) {
-                shared.append(place)
+                shared.append(index)
             } else {
-                others.append(place)
+                others.append(index)
             }
         }
-        for place in others { perform([place], .alone, pacer, into: &results) }
+        for index in others { perform([index], .alone, pacer, into: &results) }
         if let volume {
             let isMany = shared.count > Self.mostSyncedAlone
             perform(shared, isMany ? .many(volume) : .few(volume), pacer, into: &results)
@@ -79,43 +79,43 @@ package struct FlushRound: Sendable {
     }
 
     private func perform(
-        _ places: [Int],
+        _ indices: [Int],
         _ sharing: Sharing,
         _ pacer: FlushPacer?,
         into results: inout [FlushResult]
     ) {
-        let scopes = Dictionary(uniqueKeysWithValues: places.map { ($0, sharing.makeScope()) })
+        let scopes = Dictionary(uniqueKeysWithValues: indices.map { ($0, sharing.makeScope()) })
         var staged: [Int: FlushWork.Staged] = [:]
-        var live = places
+        var live = indices
         func each(_ step: (Int) throws(FileError) -> Void) {
-            live = live.filter { place in
+            live = live.filter { index in
                 do throws(FileError) {
-                    try step(place)
+                    try step(index)
                     return true
                 } catch {
-                    results[place].error = error
+                    results[index].error = error
                     return false
                 }
             }
         }
         func sync() {
             guard case .many(let volume) = sharing, !live.isEmpty else {
-                return each { (place) throws(FileError) in
-                    guard case .deferred(let syncs) = scopes[place] else { return }
-                    try syncs.perform(on: work[place].directory.files)
+                return each { (index) throws(FileError) in
+                    guard case .deferred(let syncs) = scopes[index] else { return }
+                    try syncs.perform(on: work[index].directory.files)
                 }
             }
             do throws(FileError) { try volume.sync() } catch {
-                for place in live { results[place].error = error }
+                for index in live { results[index].error = error }
                 live = []
             }
         }
-        each { (place) throws(FileError) in
-            try work[place].prepare(&results[place])
-            staged[place] = try work[place].stage(
-                scopes[place] ?? .file,
+        each { (index) throws(FileError) in
+            try work[index].prepare(&results[index])
+            staged[index] = try work[index].stage(
+                scopes[index] ?? .file,
                 pacer: pacer,
-                lost: results[place].lost
+                lost: results[index].lost
             )
         }
         #if CHRONIK_PLANT
@@ -124,27 +124,27 @@ package struct FlushRound: Sendable {
         sync()
         #endif
         if live.contains(where: { work[$0].directory.isStaged }) {
-            each { (place) throws(FileError) in try work[place].directory.publish() }
+            each { (index) throws(FileError) in try work[index].directory.publish() }
             sync()
-            for place in live { work[place].directory.published() }
+            for index in live { work[index].directory.published() }
         }
-        for place in live { results[place].written = staged[place] }
-        for place in places where results[place].written == nil {
-            for files in staged[place]?.begun ?? [] { try? files.remove() }
+        for index in live { results[index].written = staged[index] }
+        for index in indices where results[index].written == nil {
+            for files in staged[index]?.begun ?? [] { try? files.remove() }
         }
-        each { (place) throws(FileError) in
-            let directory = work[place].directory.place
-            try Checkpoint.publish(in: directory, on: sharing.volume, scopes[place] ?? .file)
+        each { (index) throws(FileError) in
+            let directory = work[index].directory.place
+            try Checkpoint.publish(in: directory, on: sharing.volume, scopes[index] ?? .file)
         }
         sync()
         if case .many = sharing, !live.isEmpty { CoverageMark.flushSyncShared.hit() }
-        for place in live {
-            guard let checkpoint = staged[place]?.checkpoint else { continue }
-            let removal = work[place].removeRetired(beside: checkpoint)
-            (results[place].retired, results[place].removalError) = (removal.left, removal.error)
+        for index in live {
+            guard let checkpoint = staged[index]?.checkpoint else { continue }
+            let removal = work[index].removeRetired(beside: checkpoint)
+            (results[index].retired, results[index].removalError) = (removal.left, removal.error)
         }
-        each { (place) throws(FileError) in
-            try ReusedSize.update(staged[place]?.checkpoint.segments ?? [])
+        each { (index) throws(FileError) in
+            try ReusedSize.update(staged[index]?.checkpoint.segments ?? [])
         }
     }
 }

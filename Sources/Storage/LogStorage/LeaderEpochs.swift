@@ -38,10 +38,10 @@ package struct LeaderEpochs: Sendable, Equatable {
 
     /// Forgets the epochs that ended below `offset`, and keeps the one that contains it.
     package mutating func truncate(before offset: Offset) {
-        guard let place = entries.lastIndex(where: { $0.startOffset <= offset }), place > 0 else {
+        guard let index = entries.lastIndex(where: { $0.startOffset <= offset }), index > 0 else {
             return
         }
-        entries.removeFirst(place)
+        entries.removeFirst(index)
     }
 
     /// The largest epoch with records that is not above `epoch`, and where the next one begins, as

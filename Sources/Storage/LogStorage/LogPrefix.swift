@@ -55,11 +55,11 @@ package struct LogPrefix: Sendable {
     private func commonEnd(with other: Checkpoint) -> Offset {
         var end = min(segments.last?.nextOffset ?? .zero, other.logEndOffset)
         for entry in epochs.entries.reversed() where entry.startOffset < end {
-            if let place = other.epochs.entries.firstIndex(where: { $0.epoch == entry.epoch }) {
-                let theirs = other.epochs.entries[place...]
+            if let index = other.epochs.entries.firstIndex(where: { $0.epoch == entry.epoch }) {
+                let theirs = other.epochs.entries[index...]
                 let theirEnd = theirs.dropFirst().first?.startOffset ?? other.logEndOffset
                 let common = min(end, theirEnd)
-                if common > entry.startOffset && common > theirs[place].startOffset {
+                if common > entry.startOffset && common > theirs[index].startOffset {
                     return common
                 }
             }

@@ -45,7 +45,7 @@ struct LogRetention {
         if log.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
         let due = segmentsToDrop(of: log, before: Self.neededFrom(in: log), limits, now: now)
         let kept = isTiered ? Self.firstNotUploaded(in: log) : hold(log.logStartOffset)
-        var drop = min(due, log.segments.firstPlace { $0.nextOffset > kept })
+        var drop = min(due, log.segments.firstPosition { $0.nextOffset > kept })
         let isDeferred = log.isNewestHeld && drop == log.segments.count
         if isDeferred { drop = max(0, drop - 1) }
         deferred = isDeferred ? check : nil

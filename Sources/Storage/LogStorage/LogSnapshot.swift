@@ -57,14 +57,14 @@ package final class LogSnapshot: @unchecked Sendable {
         if let progress, layout.batches[progress.segment].contains(position) {
             return try batches(of: progress.segment, at: position)
         }
-        if let place = layout.batches.firstIndex(where: { $0.contains(position) }) {
-            return try batches(of: place, at: position)
+        if let index = layout.batches.firstIndex(where: { $0.contains(position) }) {
+            return try batches(of: index, at: position)
         }
-        guard let place = layout.indexes.firstIndex(where: { $0.contains(position) }) else {
+        guard let index = layout.indexes.firstIndex(where: { $0.contains(position) }) else {
             preconditionFailure("byte \(position) lies in no part of the snapshot")
         }
-        let range = layout.indexes[place]
-        let (segment, start) = (checkpoint.segments[place], Int(position - range.lowerBound))
+        let range = layout.indexes[index]
+        let (segment, start) = (checkpoint.segments[index], Int(position - range.lowerBound))
         let tail = segment.indexTail(.offsets)
         let inFile = tail.written * SegmentIndex.entryBytes
         guard start < inFile else { return tail.bytes.dropFirst(start - inFile) }
@@ -75,17 +75,17 @@ package final class LogSnapshot: @unchecked Sendable {
     }
 
     /// The rest of the batch that holds a position.
-    private func batches(of place: Int, at position: UInt64) throws -> ByteSlice {
-        let wanted = Int(position - layout.batches[place].lowerBound)
+    private func batches(of index: Int, at position: UInt64) throws -> ByteSlice {
+        let wanted = Int(position - layout.batches[index].lowerBound)
         var current: Progress
-        if let known = progress.take(), known.segment == place,
+        if let known = progress.take(), known.segment == index,
             (known.reader.position - known.batch.count...known.reader.position).contains(wanted)
         {
             current = known
         } else {
-            let segment = checkpoint.segments[place]
+            let segment = checkpoint.segments[index]
             let reader = try SegmentReader(segment, holding: wanted, epochs: checkpoint.epochs)
-            current = Progress(segment: place, reader: reader)
+            current = Progress(segment: index, reader: reader)
         }
         if current.reader.position <= wanted {
             guard let batch = try current.reader.next() else {

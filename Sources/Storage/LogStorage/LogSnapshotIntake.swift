@@ -98,14 +98,14 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         case .header: return try takeHeader()
         case .index(let transfer, let segment, let entry):
             return try takeIndexEntry(transfer, segment, best: entry)
-        case .indexedBatch(let transfer, let place, let entry):
+        case .indexedBatch(let transfer, let index, let entry):
             guard let header = peek(RecordBatch.headerBytes) else { return false }
-            let segment = transfer.checkpoint.segments[place]
+            let segment = transfer.checkpoint.segments[index]
             guard let location = SegmentIndex.confirm(entry, by: header, in: segment) else {
                 throw damage("the index of segment \(segment.baseOffset) is wrong")
             }
             let cursor = BatchCursor(segment, epochs: transfer.checkpoint.epochs, at: location)
-            stage = .batches(transfer, segment: place, cursor)
+            stage = .batches(transfer, segment: index, cursor)
             return true
         case .batches(let transfer, let segment, let cursor):
             return try takeBatches(transfer, segment, from: cursor)
@@ -137,12 +137,12 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             writer: SegmentWriter(in: home, configuration: configuration, created: 0)
         )
         let segments = checkpoint.segments
-        let place = segments.firstIndex { $0.nextOffset > transfer.firstWanted } ?? segments.count
-        if place < segments.count, segments[place].baseOffset < transfer.firstWanted {
-            skip(to: transfer.layout.indexes[place].lowerBound)
-            stage = .index(transfer, segment: place, entry: nil)
+        let index = segments.firstIndex { $0.nextOffset > transfer.firstWanted } ?? segments.count
+        if index < segments.count, segments[index].baseOffset < transfer.firstWanted {
+            skip(to: transfer.layout.indexes[index].lowerBound)
+            stage = .index(transfer, segment: index, entry: nil)
         } else {
-            try beginSegment(place, of: transfer)
+            try beginSegment(index, of: transfer)
         }
         return true
     }
@@ -154,8 +154,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         try files.createDirectory(home.path)
         var linked = kept
         do {
-            for place in kept.indices {
-                linked[place].files = try kept[place].files.linked(into: home)
+            for index in kept.indices {
+                linked[index].files = try kept[index].files.linked(into: home)
             }
             return linked
         } catch {
@@ -165,10 +165,10 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         }
     }
 
-    private func takeIndexEntry(_ transfer: Transfer, _ place: Int, best: ByteSlice?) throws -> Bool
+    private func takeIndexEntry(_ transfer: Transfer, _ index: Int, best: ByteSlice?) throws -> Bool
     {
-        let segment = transfer.checkpoint.segments[place]
-        if position < transfer.layout.indexes[place].upperBound {
+        let segment = transfer.checkpoint.segments[index]
+        if position < transfer.layout.indexes[index].upperBound {
             guard let entry = peek(SegmentIndex.entryBytes) else { return false }
             let relative = Int64(entry.loadBigEndian(at: 0, as: UInt32.self))
             let start = Int(entry.loadBigEndian(at: 4, as: UInt32.self))
@@ -176,26 +176,26 @@ package final class LogSnapshotIntake: @unchecked Sendable {
                 start + RecordBatch.headerBytes <= segment.size
             {
                 skip(to: position + UInt64(entry.count))
-                stage = .index(transfer, segment: place, entry: entry)
+                stage = .index(transfer, segment: index, entry: entry)
                 return true
             }
         }
         guard let best else {
-            try beginSegment(place, of: transfer)
+            try beginSegment(index, of: transfer)
             return true
         }
         let start = UInt64(best.loadBigEndian(at: 4, as: UInt32.self))
-        skip(to: transfer.layout.batches[place].lowerBound + start)
-        stage = .indexedBatch(transfer, segment: place, entry: best)
+        skip(to: transfer.layout.batches[index].lowerBound + start)
+        stage = .indexedBatch(transfer, segment: index, entry: best)
         return true
     }
 
-    private func beginSegment(_ place: Int, of transfer: Transfer) throws {
+    private func beginSegment(_ index: Int, of transfer: Transfer) throws {
         var checkpoint = transfer.checkpoint
-        if place < checkpoint.segments.count {
-            skip(to: transfer.layout.batches[place].lowerBound)
-            let cursor = BatchCursor(checkpoint.segments[place], epochs: checkpoint.epochs)
-            stage = .batches(transfer, segment: place, cursor)
+        if index < checkpoint.segments.count {
+            skip(to: transfer.layout.batches[index].lowerBound)
+            let cursor = BatchCursor(checkpoint.segments[index], epochs: checkpoint.epochs)
+            stage = .batches(transfer, segment: index, cursor)
             return
         }
         skip(to: transfer.layout.byteCount)
@@ -208,7 +208,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
 
     private func takeBatches(
         _ transfer: Transfer,
-        _ place: Int,
+        _ index: Int,
         from start: BatchCursor
     ) throws -> Bool {
         var cursor = start
@@ -217,7 +217,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             guard let head = peek(RecordBatch.headerBytes),
                 case let header = try cursor.header(head), let bytes = peek(header.byteCount)
             else {
-                stage = .batches(transfer, segment: place, cursor)
+                stage = .batches(transfer, segment: index, cursor)
                 return false
             }
             let batch = RecordBatch(committed: bytes)
@@ -234,7 +234,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             throw damage("segment \(cursor.segment.baseOffset) lacks batches at its end")
         }
         try transfer.writer.seal()
-        try beginSegment(place + 1, of: transfer)
+        try beginSegment(index + 1, of: transfer)
         return true
     }
 

@@ -305,7 +305,7 @@ package final class PartitionLog: @unchecked Sendable {
         work.batches = tail.takeUnflushed()
         // Batches that were deleted before their flush are not written, if that leaves no gap.
         if segments.isEmpty, !hasWrittenAhead {
-            work.batches.removeFirst(work.batches.firstPlace { $0.nextOffset > logStartOffset })
+            work.batches.removeFirst(work.batches.firstPosition { $0.nextOffset > logStartOffset })
         }
         work.places = writtenAhead.planFlush(of: work.batches, checkpoint)
         work.remains = writtenAhead.remains(newest: segments.last)

@@ -82,10 +82,10 @@ package final class PartitionRebuild {
     }
 
     private func substitute(_ new: [Segment], for old: Segment) {
-        guard let place = checkpoint.segments.firstIndex(where: { $0.files === old.files }) else {
+        guard let index = checkpoint.segments.firstIndex(where: { $0.files === old.files }) else {
             preconditionFailure("\(old.files.logPath) is not a segment of the survey")
         }
-        checkpoint.segments.replaceSubrange(place...place, with: new)
+        checkpoint.segments.replaceSubrange(index...index, with: new)
     }
 
     /// Appends a batch that begins at or after the log's end.

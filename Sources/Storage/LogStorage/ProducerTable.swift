@@ -400,12 +400,12 @@ package struct ProducerTable: Sendable, Equatable {
 
     /// - Returns: When its producer last appended; `nil` if nothing of that producer is staged.
     private mutating func unstage(_ batch: RecordBatch) -> Int64? {
-        guard !staged.isEmpty, let place = staged.index(forKey: batch.producerID) else {
+        guard !staged.isEmpty, let index = staged.index(forKey: batch.producerID) else {
             return nil
         }
-        let (active, hasMore) = staged.values[place].drop(through: batch.baseOffset)
+        let (active, hasMore) = staged.values[index].drop(through: batch.baseOffset)
         if hasMore { return active }
-        var batches = staged.remove(at: place).value.batches
+        var batches = staged.remove(at: index).value.batches
         if batches.capacity <= 2 * Self.batchesKept {
             while !batches.isEmpty { batches.removeLast() }
             spareBatches = batches

@@ -17,8 +17,8 @@ enum Retention {
         var count = 0
         // A clock may have been ahead, so treat no segment as younger than its successor.
         var ends = segments.dropFirst().map(\.created) + [min(lastWritten, now)]
-        for place in ends.indices.dropLast().reversed() {
-            ends[place] = min(ends[place], ends[place + 1])
+        for index in ends.indices.dropLast().reversed() {
+            ends[index] = min(ends[index], ends[index + 1])
         }
         for segment in segments {
             let isDeleted = segment.nextOffset <= logStart

@@ -99,10 +99,10 @@ struct SegmentIndex {
         where holds: (ByteSlice) -> Bool
     ) throws(FileError) -> [ByteSlice] {
         let (tail, bytes) = (segment.indexTail(kind), kind.entryBytes)
-        func unwritten(_ place: Int) -> ByteSlice {
-            tail.bytes[place * bytes..<(place + 1) * bytes]
+        func unwritten(_ index: Int) -> ByteSlice {
+            tail.bytes[index * bytes..<(index + 1) * bytes]
         }
-        let held = (0..<tail.bytes.count / bytes).firstPlace { !holds(unwritten($0)) }
+        let held = (0..<tail.bytes.count / bytes).firstPosition { !holds(unwritten($0)) }
         if held > 0 { return (0..<held).suffix(wanted).reversed().map(unwritten) }
         let count = tail.written
         guard count > 0 else { return [] }

@@ -35,16 +35,16 @@ struct StoredIndex {
         self.kind = kind
     }
 
-    subscript(place: Int) -> Entry {
+    subscript(index: Int) -> Entry {
         switch kind {
         case .offsets:
-            let start = place * SegmentIndex.entryBytes
+            let start = index * SegmentIndex.entryBytes
             return Entry(
                 offset: baseOffset + Int64(bytes.loadBigEndian(at: start, as: UInt32.self)),
                 value: Int64(bytes.loadBigEndian(at: start + 4, as: UInt32.self))
             )
         case .timestamps:
-            let start = place * SegmentIndex.timeEntryBytes
+            let start = index * SegmentIndex.timeEntryBytes
             return Entry(
                 offset: baseOffset + Int64(bytes.loadBigEndian(at: start + 8, as: UInt32.self)),
                 value: bytes.loadBigEndian(at: start, as: Int64.self)

@@ -62,11 +62,11 @@ struct SegmentManifest {
             retire(Array(segments[..<count]))
             segments.removeFirst(count)
         case .reindex(let segment):
-            guard let place = place(of: segment), segments[place].size == segment.size else {
+            guard let slot = slot(of: segment), segments[slot].size == segment.size else {
                 return false
             }
-            segments[place].indexEntries = segment.indexEntries
-            segments[place].timeIndexEntries = segment.timeIndexEntries
+            segments[slot].indexEntries = segment.indexEntries
+            segments[slot].timeIndexEntries = segment.timeIndexEntries
         }
         return true
     }
@@ -97,7 +97,7 @@ struct SegmentManifest {
     /// Replaces segments; if retention has dropped the first of `old` meanwhile, their replacements
     /// are dropped too.
     private mutating func replace(_ old: [Segment], with new: [Segment]) -> Bool {
-        guard let last = old.last, let end = place(of: last) else { return false }
+        guard let last = old.last, let end = slot(of: last) else { return false }
         let range = max(0, end + 1 - old.count)..<end + 1
         let current = Array(segments[range])
         let stays = Dictionary(
@@ -124,7 +124,7 @@ struct SegmentManifest {
         damage.removeAll { paths.contains($0.path) }
     }
 
-    private func place(of segment: Segment) -> Int? {
+    private func slot(of segment: Segment) -> Int? {
         segments.lastIndex { $0.files === segment.files }
     }
 
@@ -152,11 +152,11 @@ struct SegmentManifest {
     }
 
     mutating func setDamage(_ found: [SegmentDamage], of segment: Segment) {
-        guard let place = place(of: segment) else { return }
+        guard let slot = slot(of: segment) else { return }
         let path = segment.files.logPath
         damage = (damage.filter { $0.path != path } + found).sorted {
             $0.offsets.lowerBound < $1.offsets.lowerBound
         }
-        if !found.isEmpty, place == segments.count - 1 { sealNewest() }
+        if !found.isEmpty, slot == segments.count - 1 { sealNewest() }
     }
 }

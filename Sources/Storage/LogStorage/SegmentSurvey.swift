@@ -111,8 +111,8 @@ package final class SegmentSurvey: @unchecked Sendable {
     package func skip(towards offset: Offset) throws(FileError) {
         guard offset > cursor.offset else { return }
         let index = try storedIndex()
-        guard let place = (0..<index.count).last(where: { index[$0].offset < offset }),
-            let boundary = try confirmed(index[place])
+        guard let slot = (0..<index.count).last(where: { index[$0].offset < offset }),
+            let boundary = try confirmed(index[slot])
         else { return }
         cursor = boundary
     }

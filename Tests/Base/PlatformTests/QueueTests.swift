@@ -27,7 +27,7 @@ import Testing
         var queue = Queue<Int>()
         for value in 0..<10_000 { queue.append(value) }
         #expect((0..<10_000).allSatisfy { queue.popFirst() == $0 })
-        #expect(queue.places.count <= 256)
+        #expect(queue.slots.count <= 256)
     }
 
     @Test func `what was taken is let go of at once`() {

@@ -23,7 +23,7 @@ struct RequestType: Sendable {
         // It has every version of its API, and does nothing but check the request.
         handler = AnyRequestHandler(R.validVersions) { (request: R, context, reply) in
             RoundTrip.check(request, version: context.apiVersion, decodedFrom: .max)
-            reply.give(nil)
+            reply.send(nil)
         }
     }
 

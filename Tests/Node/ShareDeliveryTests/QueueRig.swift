@@ -76,7 +76,7 @@ struct QueueRig {
 
     /// At most four batches, as a read of a log is limited.
     func excerpt(of offsets: Range<Int64>) -> LogExcerpt {
-        let read = batches[batches.firstPlace { $0.offsets.upperBound > offsets.lowerBound }...]
+        let read = batches[batches.firstPosition { $0.offsets.upperBound > offsets.lowerBound }...]
             .prefix(4)
         let bytes = ByteSlice(read.flatMap(\.bytes.array))
         let end = read.last?.offsets.upperBound ?? end

@@ -16,7 +16,7 @@ extension ClusterSimulationTests {
         let seed = try #require(
             (1...200).first { (seed: UInt64) in
                 let world = ClusterWorld(ClusterPlan(seed: seed, faults: faults), narrate: nil)
-                return world.widePlaces.isEmpty && world.transactions == nil
+                return world.widePartitions.isEmpty && world.transactions == nil
                     && world.topics.allSatisfy { $0.keepsReplicas }
                     && world.nodes.allSatisfy {
                         world.shape.directWrites.limits(of: $0.id)

@@ -40,7 +40,7 @@ extension ClusterSimulationTests {
         plan.link = LinkChoices(cutOver: .promotion, setback: .never)
         let outcome = LinkRun.play(plan) { source, target in
             let (link, admin) = (LinkOperator(on: target, from: source), Operator(in: source.world))
-            let client = KafkaClient("script", in: source.world)
+            let client = SimulatedClient("script", in: source.world)
             source.start {
                 while !link.topics.contains(where: { known in
                     guard case .promoting = known.mirror.state else { return false }

@@ -16,7 +16,7 @@ extension ClusterSimulationTests {
                 let world = ClusterWorld($0, narrate: nil)
                 let restore = world.shape.objectStorage?.restore
                 return restore?.nodes == nodes && restore?.leavesOldClusterRunning == isRunning
-                    && world.transactions != nil && world.widePlaces.isEmpty
+                    && world.transactions != nil && world.widePartitions.isEmpty
                     && world.topics.allSatisfy { $0.tiering?.course == .fromCreation }
             }
         )

@@ -20,7 +20,7 @@ extension ClusterSimulationTests {
 
     @Test func `a compacted topic is cleaned on every replica, also on one that was down`() throws {
         let seed = try seed(.kills) { world in
-            world.widePlaces.isEmpty
+            world.widePartitions.isEmpty
                 && world.topics.contains { $0.compaction != nil && $0.replicas == 3 }
         }
         let outcome = play(seed: seed, faults: .kills) { world, _ in
@@ -36,7 +36,7 @@ extension ClusterSimulationTests {
     @Test(arguments: [.segmentDamage, .indexDamage, .checkpointDamage] as [ClusterFaults])
     func `damaged files are repaired without an operator`(fault: ClusterFaults) throws {
         let seed = try seed(fault) { world in
-            world.widePlaces.isEmpty && world.topics.allSatisfy { $0.keepsReplicas }
+            world.widePartitions.isEmpty && world.topics.allSatisfy { $0.keepsReplicas }
         }
         _ = play(seed: seed, faults: fault) { world, _ in
             var damagedFiles = 0
@@ -58,7 +58,7 @@ extension ClusterSimulationTests {
     }
 
     @Test func `the check of files finds a segment that is missing`() throws {
-        _ = play(seed: try seed([]) { $0.widePlaces.isEmpty }, faults: []) { world, _ in
+        _ = play(seed: try seed([]) { $0.widePartitions.isEmpty }, faults: []) { world, _ in
             let node = world.nodes[0]
             let directory = "/data/topics/__chronik_metadata-0/"
             node.stop()
@@ -75,7 +75,7 @@ extension ClusterSimulationTests {
     @Test func `a power cut in a sync that partitions share loses nothing`() throws {
         // A small WAL would have the partitions flushed a few at a time.
         let seed = try seed(.tornFlushes) {
-            !$0.widePlaces.isEmpty && $0.shape.walFileBytes >= 1 << 20
+            !$0.widePartitions.isEmpty && $0.shape.walFileBytes >= 1 << 20
         }
         _ = play(seed: seed, faults: .tornFlushes) { world, _ in
             let node = world.nodes[0]

@@ -121,7 +121,7 @@ import Testing
         story.deliver(0)
         story.acknowledge(.reject, 0)
         if letters > 0 { story.writeLetter(0) }
-        let ends = [Story.place: 4, ShareStory.letterPlace: letters]
+        let ends = [Story.place: 4, ShareStory.letterPartition: letters]
         story.history = story.history.failedOver(at: story.now, ends: ends)
         return story
     }

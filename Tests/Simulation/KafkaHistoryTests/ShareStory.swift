@@ -10,7 +10,7 @@ import Platform
 struct ShareStory {
     typealias Kind = ShareHistory.Acknowledgement.Kind
 
-    static let letterPlace = TopicPartition(topic: "dlq", partition: 0)
+    static let letterPartition = TopicPartition(topic: "dlq", partition: 0)
     static let keys = ["a", "a", "b", nil]
 
     var history: ShareHistory
@@ -45,7 +45,7 @@ struct ShareStory {
     static func bytes(_ text: String) -> ByteSlice { ByteSlice(Array(text.utf8)) }
 
     static func withDeadLetters(_ rules: inout ShareRules) {
-        rules.deadLetters = .init(topic: letterPlace.topic, partitions: 1, copiesRecords: true)
+        rules.deadLetters = .init(topic: letterPartition.topic, partitions: 1, copiesRecords: true)
     }
 
     /// Retention, which keeps records for 10 ms, has taken those before `offset`.
@@ -134,7 +134,7 @@ struct ShareStory {
             .replica(node: 1, Story.place, low: low, high: 4, batches: [batch.bytes]),
             .replica(
                 node: 1,
-                Self.letterPlace,
+                Self.letterPartition,
                 low: 0,
                 high: Int64(letters.count),
                 batches: letters
@@ -144,7 +144,7 @@ struct ShareStory {
         let sources = ShareSources(
             replicas.map { HistoryEvent(time: now, $0) },
             queued: [Story.place: Dictionary(uniqueKeysWithValues: sent)],
-            topics: [Story.place.topic, Self.letterPlace.topic],
+            topics: [Story.place.topic, Self.letterPartition.topic],
             removal: removal
         )
         var history = history

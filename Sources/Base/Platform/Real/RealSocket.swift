@@ -317,8 +317,8 @@ final class RealSocket: Socket, @unchecked Sendable {
     {
         var failure = NetworkError.closed
         let endpoints = try await NameLookup.endpoints(of: address)
-        for (place, endpoint) in endpoints.enumerated() {
-            let isLast = place == endpoints.count - 1
+        for (index, endpoint) in endpoints.enumerated() {
+            let isLast = index == endpoints.count - 1
             do throws(NetworkError) {
                 return try await connect(
                     to: endpoint,

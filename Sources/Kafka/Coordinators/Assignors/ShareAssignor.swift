@@ -15,20 +15,21 @@ enum ShareAssignor {
         to members: [AssignmentInput.Member]
     ) -> [PartitionSet] {
         var subscribers: [KafkaUUID: [Int]] = [:]
-        for (place, member) in members.enumerated() {
-            for topic in member.topics { subscribers[topic, default: []].append(place) }
+        for (index, member) in members.enumerated() {
+            for topic in member.topics { subscribers[topic, default: []].append(index) }
         }
         var result = [PartitionSet](repeating: [:], count: members.count)
         var totals = [Int](repeating: 0, count: members.count)
         for (topic, indexes) in partitions.sortedByTopic where !indexes.isEmpty {
             // The members with the fewest partitions so far get the remainder first.
             guard
-                let places = subscribers[topic]?.sorted(by: { (totals[$0], $0) < (totals[$1], $1) })
+                let indices = subscribers[topic]?.sorted(by: { (totals[$0], $0) < (totals[$1], $1) }
+                )
             else { continue }
-            let shares = divide(indexes, current: places.map { members[$0].current[topic] ?? [] })
-            for (place, share) in zip(places, shares) {
-                result[place][topic] = share.sorted()
-                totals[place] += share.count
+            let shares = divide(indexes, current: indices.map { members[$0].current[topic] ?? [] })
+            for (index, share) in zip(indices, shares) {
+                result[index][topic] = share.sorted()
+                totals[index] += share.count
             }
         }
         return result

@@ -62,8 +62,8 @@ package struct DeadLetter: Sendable {
         let source = TopicPartition(topic: topic, partition: partition)
         origin = source
         guard key != nil || value != nil, header("incomplete") == nil else {
-            let place = originOffset.map { "offset \($0) of " } ?? ""
-            content = .unusable("it has no copy of the record at \(place)\(source)")
+            let location = originOffset.map { "offset \($0) of " } ?? ""
+            content = .unusable("it has no copy of the record at \(location)\(source)")
             return
         }
         var message = TopicProducer.Message(key: key, value: value)

@@ -111,16 +111,16 @@ package final class Requeue {
 
     /// - Throws: A ``Refusal``, unless the group has a letter there that can be sent back.
     package func letter(at offset: Int64, of partition: TopicPartition) async throws -> DeadLetter {
-        let place = "offset \(offset) of \(partition)"
+        let location = "offset \(offset) of \(partition)"
         var records: [Record] = []
         if try await transport.bounds(of: [partition])[partition]?.contains(offset) == true {
             records = try await transport.read(offset..<offset + 1, of: partition).records
         }
         guard let letter = records.first.map(DeadLetter.init), letter.offset == offset,
             letter.belongs(to: group)
-        else { throw Refusal(description: "the group has no letter at \(place)") }
+        else { throw Refusal(description: "the group has no letter at \(location)") }
         if case .unusable(let reason) = letter.content {
-            throw Refusal(description: "\(place) cannot be sent back: \(reason)")
+            throw Refusal(description: "\(location) cannot be sent back: \(reason)")
         }
         return letter
     }
@@ -153,21 +153,26 @@ package final class Requeue {
     }
 
     /// Returns the offset of the first letter that was neither sent nor skipped, if there is one.
-    private func send(_ letters: ArraySlice<DeadLetter>, of place: TopicPartition) async -> Int64? {
+    private func send(
+        _ letters: ArraySlice<DeadLetter>,
+        of partition: TopicPartition
+    ) async -> Int64? {
         var rest = letters
         while let first = rest.first {
             if isStopped() { return first.offset }
             guard let source = first.source else {
-                if case .unusable(let reason) = first.content { passOver(first, of: place, reason) }
+                if case .unusable(let reason) = first.content {
+                    passOver(first, of: partition, reason)
+                }
                 rest.removeFirst()
                 continue
             }
             var run = rest.prefix { $0.source == source }
             rest = rest.dropFirst(run.count)
             do {
-                try await send(&run, to: source, from: place)
+                try await send(&run, to: source, from: partition)
             } catch {
-                outcome.stops.append((place, run.first?.offset ?? first.offset, error))
+                outcome.stops.append((partition, run.first?.offset ?? first.offset, error))
             }
             if let unsent = run.first { return unsent.offset }
         }
@@ -178,12 +183,12 @@ package final class Requeue {
     private func send(
         _ letters: inout ArraySlice<DeadLetter>,
         to source: TopicPartition,
-        from place: TopicPartition
+        from partition: TopicPartition
     ) async throws {
         guard let count = try await transport.partitionCount(of: source.topic), count > 0 else {
             let missing = ClientError.refused(.unknownTopicOrPartition, "topic \(source.topic)")
             guard skipsMissing else { throw missing }
-            while let letter = letters.popFirst() { passOver(letter, of: place, "\(missing)") }
+            while let letter = letters.popFirst() { passOver(letter, of: partition, "\(missing)") }
             return
         }
         // A recreated topic may have fewer partitions.
@@ -225,10 +230,12 @@ package final class Requeue {
         return batch
     }
 
-    private func passOver(_ letter: DeadLetter, of place: TopicPartition, _ reason: String) {
+    private func passOver(_ letter: DeadLetter, of partition: TopicPartition, _ reason: String) {
         outcome.passedOverCount += 1
         guard outcome.passedOver.count < Self.maxListed else { return }
-        outcome.passedOver.append("offset \(letter.offset) of \(place) is not sent back: \(reason)")
+        outcome.passedOver.append(
+            "offset \(letter.offset) of \(partition) is not sent back: \(reason)"
+        )
     }
 
     private func commit(_ progress: RequeueProgress) async throws {

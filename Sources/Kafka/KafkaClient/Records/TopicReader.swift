@@ -94,7 +94,7 @@ package final class TopicReader {
         _ handle: (Event) async -> Bool
     ) async throws(ClientError) -> Bool {
         guard let range = cursors[partition]?.range else { return true }
-        let place = "offset \(range.lowerBound) of \(partition)"
+        let location = "offset \(range.lowerBound) of \(partition)"
         if data.errorCode == ErrorCode.offsetOutOfRange.rawValue,
             let start = try await OffsetLookup(.earliest, in: cluster).offsets(of: [partition])
                 .first?.value, start > range.lowerBound
@@ -102,7 +102,7 @@ package final class TopicReader {
             advance(partition, to: start)
             return await handle(.skipped(range.lowerBound..<start, partition: partition))
         }
-        try ClientError.check(data.errorCode, place)
+        try ClientError.check(data.errorCode, location)
         var fetched = FetchedRecords(data, of: partition, in: range)
         while let records = try fetched.next() {
             if records.isEmpty { continue }
@@ -116,7 +116,7 @@ package final class TopicReader {
         // Records in object storage take a while; a log that has lost its end never has them.
         let limit = cluster.settings.requestTimeout + cluster.settings.retryTimeout
         guard range.upperBound == .max || now - lastAdvance.time < limit else {
-            throw .malformedResponse("fetches keep returning nothing for \(place)")
+            throw .malformedResponse("fetches keep returning nothing for \(location)")
         }
         return true
     }

@@ -65,9 +65,9 @@ struct AvroDecimal {
         var result: [UInt8] = []
         for digit in digits {
             var carry = UInt32(digit)
-            for place in result.indices {
-                carry += UInt32(result[place]) * old
-                result[place] = UInt8(carry % new)
+            for index in result.indices {
+                carry += UInt32(result[index]) * old
+                result[index] = UInt8(carry % new)
                 carry /= new
             }
             while carry > 0 {
@@ -81,8 +81,8 @@ struct AvroDecimal {
 
     private static func negated(_ bytes: [UInt8]) -> [UInt8] {
         var (result, carries) = (bytes, true)
-        for place in bytes.indices.reversed() {
-            (result[place], carries) = (~bytes[place]).addingReportingOverflow(carries ? 1 : 0)
+        for index in bytes.indices.reversed() {
+            (result[index], carries) = (~bytes[index]).addingReportingOverflow(carries ? 1 : 0)
         }
         return result
     }

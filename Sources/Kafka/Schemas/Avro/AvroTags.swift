@@ -92,8 +92,8 @@ struct AvroTags {
         let new = change.applied(to: old)
         let member: AvroProperties =
             new.isEmpty ? [] : [(attribute, .array(new.map { .string($0) }))]
-        if let place = properties.firstIndex(where: { $0.name == attribute }) {
-            properties.replaceSubrange(place...place, with: member)
+        if let index = properties.firstIndex(where: { $0.name == attribute }) {
+            properties.replaceSubrange(index...index, with: member)
         } else {
             properties += member
         }

@@ -246,7 +246,7 @@ struct JSONSchemaCompiler {
     /// The static target, and the anchor's name if the reference is dynamic.
     private mutating func resolve(_ link: Link) throws(SchemaError) -> (Int, PropertyName?) {
         let uri = SchemaURI(link.target)
-        let place = "\(link.keyword) \(excerpt(link.target))"
+        let origin = "\(link.keyword) \(excerpt(link.target))"
         var found: Int? = link.scope.resource
         if !uri.address.isEmpty {
             try budget.spend(link.scope.base.utf8.count / 8)
@@ -261,7 +261,7 @@ struct JSONSchemaCompiler {
         guard let resource = found else {
             throw .schema(
                 "no reference has this name, and nothing is fetched; register that schema and add it as a reference",
-                at: place
+                at: origin
             )
         }
         let anchor = PropertyName(uri.fragment)
@@ -270,7 +270,7 @@ struct JSONSchemaCompiler {
         {
             return (node, anchor)
         }
-        let missing = SchemaError.schema("there is no such subschema", at: place)
+        let missing = SchemaError.schema("there is no such subschema", at: origin)
         guard uri.fragment.isEmpty || uri.fragment.unicodeScalars.first == "/" else {
             guard let node = resources[resource].anchors[anchor] else { throw missing }
             return (node, nil)
@@ -289,7 +289,7 @@ struct JSONSchemaCompiler {
             guard let child = location.child(token) else { throw missing }
             location = child
         }
-        do { return (try compile(location, in: scope), nil) } catch { throw error.within(place) }
+        do { return (try compile(location, in: scope), nil) } catch { throw error.within(origin) }
     }
 
     private mutating func readValues(

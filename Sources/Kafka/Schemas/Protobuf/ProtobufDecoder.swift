@@ -199,16 +199,16 @@ struct ProtobufDecoder {
     ) throws(SchemaError) {
         var members: [(name: String, values: [Value])] = []
         // By bytes, because Swift's strings are equal in different spellings of Unicode.
-        var places: [[UInt8]: Int] = [:]
+        var indices: [[UInt8]: Int] = [:]
         for bytes in entries.map(\.bytes) {
             let found = try read(entry, from: [bytes])
             let last = found[key.number]?.last ?? .bits(0)
             let name = key.kind == .string ? try text(last.bytes) : key.kind.text(of: last.bits)
             guard !name.utf8.contains(0) else { throw .data("a map's key has a zero byte") }
-            let place = places[Array(name.utf8)] ?? members.count
-            places[Array(name.utf8)] = place
-            if place == members.count { members.append((name, [])) }
-            members[place].values = found[value.number] ?? []
+            let position = indices[Array(name.utf8)] ?? members.count
+            indices[Array(name.utf8)] = position
+            if position == members.count { members.append((name, [])) }
+            members[position].values = found[value.number] ?? []
         }
         try write("{")
         for (index, member) in members.enumerated() {

@@ -305,8 +305,8 @@ extension [UInt8] {
 
     fileprivate mutating func append(bits: UInt64, _ type: ProtobufKind.WireType) {
         guard type != .varint else { return append(varint: bits) }
-        for place in 0..<(type == .fixed32 ? 4 : 8) {
-            append(UInt8(truncatingIfNeeded: bits >> (8 * place)))
+        for index in 0..<(type == .fixed32 ? 4 : 8) {
+            append(UInt8(truncatingIfNeeded: bits >> (8 * index)))
         }
     }
 

@@ -69,13 +69,13 @@ struct NodeTraffic {
     /// A node that has run without TLS despite such a key continues without it: during a rolling
     /// upgrade it could not reach the other nodes otherwise.
     func tlsListener(on machine: Machine) -> String? {
-        let hasRunInTheClear =
+        let hasRunWithoutTLS =
             machine.hasData(in: configuration.dataDirectory)
             && !machine.exists(configuration.nodeTLSMarker)
         return demands.first {
             let stores = configuration.stores(of: $0.listener)
             return $0.asked.usesTLS && stores.certificate != nil && stores.authority != nil
-                && !($0.wasIgnored && hasRunInTheClear)
+                && !($0.wasIgnored && hasRunWithoutTLS)
         }?.listener
     }
 

@@ -189,7 +189,7 @@ package final class DirectoryRecovery {
         rebuild.forgetMembership()
         try rebuild.finish(
             topicID: "\(partition.topicID)",
-            raftIndex: max(partition.lastEntry.index, GroupLog.foundingIndex) + 1,
+            raftIndex: max(partition.lastEntry.index, GroupLog.initialIndex) + 1,
             raftTerm: epoch
         )
     }

@@ -54,7 +54,7 @@ package struct SurvivorState {
         replicas = inspection.partitions.compactMap { partition in
             let key = Replica.Key(topicID: partition.topicID, index: partition.id.partition)
             let last = partition.lastEntry
-            guard last.index > GroupLog.foundingIndex || partition.endOffset > .zero,
+            guard last.index > GroupLog.initialIndex || partition.endOffset > .zero,
                 key != .metadata || inspection.metadata.isComplete
             else { return nil }
             return Replica(

@@ -37,7 +37,7 @@ package final class ClusterNode: Sendable {
     package static var metadataPartition: TopicPartition { MetadataPartition.id }
 
     /// Returns the index in `managers` of the manager that hosts a group.
-    package func place(of group: UInt64) -> Int { Placement.loop(of: group, of: shards.count) }
+    package func loopIndex(of group: UInt64) -> Int { Placement.loop(of: group, of: shards.count) }
 
     // MARK: Metadata
 
@@ -94,15 +94,20 @@ package final class ClusterNode: Sendable {
     /// records), each 8 bytes, big-endian.
     package func append(
         _ records: ByteSlice,
-        to place: MetadataImage.PartitionPlace
+        to topicPartition: MetadataImage.PartitionKey
     ) async throws(MetadataError) -> Written {
-        guard let partition = image.partition(place), image.topic(place.topicID) != nil else {
-            throw MetadataError(.unknownTopicOrPartition, "\(place.topic)-\(place.index)")
+        guard let partition = image.partition(topicPartition),
+            image.topic(topicPartition.topicID) != nil
+        else {
+            throw MetadataError(
+                .unknownTopicOrPartition,
+                "\(topicPartition.topic)-\(topicPartition.index)"
+            )
         }
-        guard image.topic(place.topic)?.isInternal == false else {
+        guard image.topic(topicPartition.topic)?.isInternal == false else {
             throw MetadataError(
                 .invalidTopicException,
-                "'\(place.topic)' is the broker's own topic"
+                "'\(topicPartition.topic)' is the broker's own topic"
             )
         }
         let batch: RecordBatch
@@ -111,8 +116,8 @@ package final class ClusterNode: Sendable {
         } catch {
             throw MetadataError(error.errorCode, "\(error)")
         }
-        let shard = shards[self.place(of: partition.groupID)]
-        let id = TopicPartition(topic: place.topic, partition: place.index)
+        let shard = shards[self.loopIndex(of: partition.groupID)]
+        let id = TopicPartition(topic: topicPartition.topic, partition: topicPartition.index)
         let results = await shard.append(
             [AppendItem(partition: id, groupID: partition.groupID, batch: batch)],
             timeoutMilliseconds: Self.timeoutMilliseconds
@@ -148,11 +153,11 @@ package final class ClusterNode: Sendable {
     private static let timeoutMilliseconds: Int32 = 30_000
 
     /// The state of a partition's group on this node; `nil` if there is no replica of it.
-    package func group(of place: MetadataImage.PartitionPlace) async -> PartitionReplica.Info? {
-        guard let partition = image.partition(place) else { return nil }
+    package func group(of id: MetadataImage.PartitionKey) async -> PartitionReplica.Info? {
+        guard let partition = image.partition(id) else { return nil }
         return await Self.group(
             partition.groupID,
-            on: shards[self.place(of: partition.groupID)]
+            on: shards[self.loopIndex(of: partition.groupID)]
         )
     }
 

@@ -26,7 +26,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     private let voters: MetadataVoters
     private let manager: RaftReplicaManager
     /// Checks since this node began to lead; brokers have `graceChecks` to send a heartbeat.
-    private var looks = 0
+    private var checkCount = 0
     private var isWatching = false
     /// Counts this node's leadership changes, to invalidate checks that were scheduled earlier.
     private var generation = 0
@@ -48,7 +48,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
     package nonisolated func leadershipChanged(isLeader: Bool) { onLoop { $0.leads(isLeader) } }
 
     private func leads(_ leads: Bool) {
-        looks = 0
+        checkCount = 0
         guard leads != isWatching else { return }
         isWatching = leads
         generation += 1
@@ -59,14 +59,14 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
         let generation = generation
         _ = loop.schedule(after: interval) { [weak self] in
             guard let self else { return }
-            Task.immediate(executorPreference: self.loop) { await self.look(in: generation) }
+            Task.immediate(executorPreference: self.loop) { await self.check(in: generation) }
         }
     }
 
-    private func look(in planned: Int) async {
+    private func check(in planned: Int) async {
         guard planned == generation, let metadata else { return }
-        looks += 1
-        let (livePeers, isInGracePeriod) = (network.livePeers, looks < Self.graceChecks)
+        checkCount += 1
+        let (livePeers, isInGracePeriod) = (network.livePeers, checkCount < Self.graceChecks)
         let needsChange: @Sendable (MetadataImage.Broker) -> Bool = { [self] broker in
             if broker.id == nodeID { return broker.isFenced }
             guard Self.isResponsive(broker, livePeers) else {

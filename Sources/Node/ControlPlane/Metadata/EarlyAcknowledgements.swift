@@ -38,8 +38,8 @@ struct EarlyAcknowledgements {
 
     /// A change was acknowledged that is not committed yet.
     mutating func add(offset: Int64, epoch: Int32) {
-        let place = open.lastIndex { $0.offset < offset }.map { $0 + 1 } ?? 0
-        open.insert(Batch(offset: offset, epoch: epoch), at: place)
+        let index = open.lastIndex { $0.offset < offset }.map { $0 + 1 } ?? 0
+        open.insert(Batch(offset: offset, epoch: epoch), at: index)
         inFlight.set(open.count)
     }
 

@@ -151,9 +151,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     /// Waits until the write-ahead log has a record of the metadata; false if it cannot be written.
     package func waitForFirstRecord() async -> Bool {
         guard let replica = partition?.replica else { return false }
-        if replica.storage.isRemembered { return true }
+        if replica.storage.hasDurableState { return true }
         await withUnsafeContinuation { done in replica.whenRemembered { done.resume() } }
-        return replica.storage.isRemembered
+        return replica.storage.hasDurableState
     }
 
     /// Other nodes can be asked from now on.

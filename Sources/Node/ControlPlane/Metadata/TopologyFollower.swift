@@ -405,11 +405,12 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         // Read together: across a suspension, `mayBeOld` could turn false while `image` stays old.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)
         // Deleted again meanwhile, or moved away: the removal follows in the queue.
-        guard let place = image.groups[groupID], let topic = image.storedTopic(place.topicID),
-            let beginning = image.partition(place)?.beginning(on: nodeID)
+        guard let partition = image.groups[groupID],
+            let topic = image.storedTopic(partition.topicID),
+            let beginning = image.partition(partition)?.beginning(on: nodeID)
         else { return }
-        let id = TopicPartition(topic: topic.name, partition: place.index)
-        let directory = topic.directory(of: place.index)
+        let id = TopicPartition(topic: topic.name, partition: partition.index)
+        let directory = topic.directory(of: partition.index)
         // The replica may still be running, or may have to be retired first.
         let isRunning = await shard(of: groupID).partitions[groupID] != nil
         guard leaving[groupID] == nil else { return }
@@ -481,7 +482,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         storage.abstain(until: .unreachable, .missingLog)
         reclaimer.pin(groupID, from: storage.oldestFile)
         await reclaimer.rewrite([storage], outOfFilesBelow: .max, on: loop)
-        if storage.isRemembered {
+        if storage.hasDurableState {
             waiting[groupID] = storage
             unrecordedAbstention.ended {
                 log.info(

@@ -77,15 +77,15 @@ package struct GroupDriver: CoordinatorDriver {
         for leader: CoordinatorLeader<Self>
     ) async {
         guard let unsaved = await saveStates(of: group, for: leader) else { return }
-        let places = intents.indices.filter {
+        let indices = intents.indices.filter {
             !unsaved.contains(.init(topicID: intents[$0].topicID, partition: intents[$0].partition))
         }
-        let changes = places.map { ShareStateChange(intents[$0]) }
+        let changes = indices.map { ShareStateChange(intents[$0]) }
         guard let sent = await shareState?.change(group: group, changes, on: leader.loop) else {
             return
         }
         var codes = intents.map { _ in ErrorCode.leaderNotAvailable }
-        for (place, code) in zip(places, sent) { codes[place] = code }
+        for (index, code) in zip(indices, sent) { codes[index] = code }
         await leader.run { [codes] in $0.shares.stateChanged(intents, codes, of: group, now: $1) }
     }
 
@@ -148,8 +148,8 @@ package struct GroupDriver: CoordinatorDriver {
             return String(repeating: "0", count: 16 - text.count) + text
         }.joined()
         var text = ""
-        for (place, digit) in digits.enumerated() {
-            if [8, 12, 16, 20].contains(place) { text += "-" }
+        for (index, digit) in digits.enumerated() {
+            if [8, 12, 16, 20].contains(index) { text += "-" }
             text.append(digit)
         }
         return text

@@ -31,8 +31,8 @@ package struct GroupRecordLevel {
         var request = request
         request.retentionTimeMs = -1
         for topic in request.topics.indices {
-            for (place, partition) in request.topics[topic].partitions.enumerated() {
-                request.topics[topic].partitions[place].committedMetadata =
+            for (index, partition) in request.topics[topic].partitions.enumerated() {
+                request.topics[topic].partitions[index].committedMetadata =
                     partition.committedMetadata?.replacingInvalidUTF8
             }
         }

@@ -40,8 +40,8 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
 
     /// Returns the error for a client whose request was not accepted.
     package func refusal(key: String) async -> ErrorCode {
-        guard let place = locate(key) else { return .notCoordinator }
-        return await place.runtime.refusal(partition: place.partition.index)
+        guard let location = locate(key) else { return .notCoordinator }
+        return await location.runtime.refusal(partition: location.partition.index)
     }
 
     /// Returns `nil` if this node is not the coordinator, or stops being it before the reply.
@@ -52,9 +52,9 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
         of client: (any RequestOrigin)? = nil,
         _ body: CoordinatorRuntime<Driver>.Request
     ) async -> Shard.Reply? {
-        guard let place = locate(key) else { return nil }
-        return await place.runtime.request(
-            partition: place.partition.index,
+        guard let location = locate(key) else { return nil }
+        return await location.runtime.request(
+            partition: location.partition.index,
             from: client.map { ($0, key) },
             body
         )
@@ -62,14 +62,14 @@ package final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
 
     /// Whether no other node can have become the coordinator before this call.
     package func confirmsLead(key: String) async -> Bool {
-        guard let place = locate(key) else { return false }
-        return await place.runtime.confirmsLead(partition: place.partition.index)
+        guard let location = locate(key) else { return false }
+        return await location.runtime.confirmsLead(partition: location.partition.index)
     }
 
     /// `nil` when this node is not the coordinator.
     package func read<T: Sendable>(key: String, _ body: @Sendable (Shard) -> T) async -> T? {
-        guard let place = locate(key) else { return nil }
-        return await place.runtime.read(partition: place.partition.index, body)
+        guard let location = locate(key) else { return nil }
+        return await location.runtime.read(partition: location.partition.index, body)
     }
 
     /// Reads every shard that this node leads; `nil` while one is loading.

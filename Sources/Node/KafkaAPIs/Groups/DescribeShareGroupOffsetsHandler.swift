@@ -73,13 +73,13 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
             return group
         }
         group.topics = topics(of: asked, started: started, context.access)
-        var places: [(topic: Int, partition: Int)] = []
+        var indices: [(topic: Int, partition: Int)] = []
         var partitions: [SharePartitionID] = []
         for (number, topic) in group.topics.enumerated() {
             let known = Set(started[topic.topicId] ?? [])
-            for (place, partition) in topic.partitions.enumerated()
+            for (index, partition) in topic.partitions.enumerated()
             where known.contains(partition.partitionIndex) {
-                places.append((number, place))
+                indices.append((number, index))
                 partitions.append(
                     SharePartitionID(topicID: topic.topicId, partition: partition.partitionIndex)
                 )
@@ -89,8 +89,8 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
         // Kafka has no start offset in a partition that never had a record. Our own clients of
         // every release get the 0: a standby without it would skip the first jobs after a failover.
         let hidesEmptyStart = !context.clientID.hasPrefix("chronik")
-        for (place, summary) in zip(places, summaries) {
-            var partition = group.topics[place.topic].partitions[place.partition]
+        for (index, summary) in zip(indices, summaries) {
+            var partition = group.topics[index.topic].partitions[index.partition]
             partition.errorCode = summary.error.rawValue
             if summary.error == .none {
                 let isEmpty = summary.startOffset == 0 && summary.lag == 0
@@ -98,21 +98,21 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
                 partition.lag = summary.lag
                 partition.leaderEpoch = summary.leaderEpoch
             }
-            group.topics[place.topic].partitions[place.partition] = partition
+            group.topics[index.topic].partitions[index.partition] = partition
         }
         guard asked.unknownTaggedFields.contains(where: { $0.tag == PrivateTag.shareProgress }),
             cache.image.featureLevel >= .level4
         else { return group }
         let states = await shareState.readWhole(group: id, partitions, on: context.client.loop)
-        for (place, state) in zip(places, states) {
-            var partition = group.topics[place.topic].partitions[place.partition]
+        for (index, state) in zip(indices, states) {
+            var partition = group.topics[index.topic].partitions[index.partition]
             if state.error != .none { partition.errorCode = state.error.rawValue }
             if let progress = state.progress {
                 let data = progressBytes > 0 ? progress : ByteSlice()
                 progressBytes -= data.count
                 partition.unknownTaggedFields = [.init(tag: PrivateTag.shareProgress, data: data)]
             }
-            group.topics[place.topic].partitions[place.partition] = partition
+            group.topics[index.topic].partitions[index.partition] = partition
         }
         return group
     }

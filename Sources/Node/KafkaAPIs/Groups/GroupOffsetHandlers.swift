@@ -39,11 +39,11 @@ struct OffsetCommitHandler: RequestHandler {
         var refused: [TopicPartition: ErrorCode] = [:]
         var topicIDs: [String: KafkaUUID] = [:]
         var hasKnownPartition = false
-        for (place, topic) in request.topics.enumerated() {
+        for (index, topic) in request.topics.enumerated() {
             let known = version >= 10 ? image.topic(topic.topicId) : image.topic(topic.name)
             // Unknown ids all keep the empty name, which no topic has.
             let name = known?.name ?? topic.name
-            if version >= 10 { request.topics[place].name = name }
+            if version >= 10 { request.topics[index].name = name }
             topicIDs[name] = known?.id
             for partition in topic.partitions {
                 if known?.hasPartition(partition.partitionIndex) == true {

@@ -53,8 +53,8 @@ struct OffsetFetchHandler: RequestHandler {
         func withoutStale(in image: MetadataImage) -> TopicOffsets {
             let current = image.topic(name)?.id
             var topic = self
-            for place in partitions.indices where isStale(partitions[place].offset, current) {
-                topic.partitions[place].offset = nil
+            for index in partitions.indices where isStale(partitions[index].offset, current) {
+                topic.partitions[index].offset = nil
             }
             return topic
         }
@@ -255,11 +255,11 @@ struct OffsetFetchHandler: RequestHandler {
         }
         let unstable = reader.requiresStable ? coordinator.unstablePartitions(group: group) : [:]
         var topics = requested ?? everything(of: group, in: coordinator, and: unstable)
-        for place in topics.indices {
-            let name = topics[place].name
+        for position in topics.indices {
+            let name = topics[position].name
             let pending = unstable[name] ?? []
-            topics[place].unstable = pending
-            topics[place].partitions = topics[place].partitions.map { index, _ in
+            topics[position].unstable = pending
+            topics[position].partitions = topics[position].partitions.map { index, _ in
                 guard !pending.contains(index) else { return (index, nil) }
                 return (
                     index, coordinator.committedOffset(group: group, topic: name, partition: index)

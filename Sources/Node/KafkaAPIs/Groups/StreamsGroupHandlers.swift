@@ -58,8 +58,8 @@ struct StreamsGroupHeartbeatHandler: RequestHandler {
         guard !missingTopics.isEmpty else { return response }
         if let failure = creations.begin(missingTopics, of: id, for: context) {
             let code = StreamsStatus.Code.missingInternalTopics.rawValue
-            if let place = response.status?.firstIndex(where: { $0.statusCode == code }) {
-                response.status?[place].statusDetail += "; " + failure
+            if let index = response.status?.firstIndex(where: { $0.statusCode == code }) {
+                response.status?[index].statusDetail += "; " + failure
             }
         } else {
             response.heartbeatIntervalMs = min(

@@ -23,7 +23,7 @@ struct ListOffsetsHandler: RequestHandler {
     private struct Lookup {
         let topic: MetadataImage.Topic?
         let asked: ListOffsetsRequest.ListOffsetsPartition
-        let place: (topic: Int, partition: Int)
+        let position: (topic: Int, partition: Int)
     }
 
     func handle(
@@ -53,8 +53,8 @@ struct ListOffsetsHandler: RequestHandler {
                 if count > 1 {
                     entry.take(OffsetLookup(error: .invalidRequest), version: context.apiVersion)
                 } else {
-                    let place = (response.topics.count, reply.partitions.count)
-                    lookups.append(Lookup(topic: known, asked: partition, place: place))
+                    let slot = (response.topics.count, reply.partitions.count)
+                    lookups.append(Lookup(topic: known, asked: partition, position: slot))
                 }
                 reply.partitions.append(entry)
             }
@@ -85,7 +85,7 @@ struct ListOffsetsHandler: RequestHandler {
             return (lookup, found)
         }
         func take(_ result: (lookup: Lookup, found: OffsetLookup)) {
-            let (topic, partition) = result.lookup.place
+            let (topic, partition) = result.lookup.position
             response.topics[topic].partitions[partition].take(result.found, version: version)
         }
         await withTaskGroup(of: (Lookup, OffsetLookup).self) { group in
@@ -166,19 +166,19 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
             return reply
         }
         // Each leader confirms its leadership with its followers, so many lookups run concurrently.
-        await withTaskGroup(of: (topic: Int, place: Int, entry: Entry).self) { group in
+        await withTaskGroup(of: (topic: Int, position: Int, entry: Entry).self) { group in
             var started = 0
             for (number, topic) in request.topics.enumerated() {
-                for (place, asked) in topic.partitions.enumerated() {
+                for (slot, asked) in topic.partitions.enumerated() {
                     started += 1
                     if started > Self.concurrentLookups, let found = await group.next() {
-                        response.topics[found.topic].partitions[found.place] = found.entry
+                        response.topics[found.topic].partitions[found.position] = found.entry
                     }
-                    group.addTask { (number, place, await look(up: asked, in: topic.topic)) }
+                    group.addTask { (number, slot, await look(up: asked, in: topic.topic)) }
                 }
             }
             for await found in group {
-                response.topics[found.topic].partitions[found.place] = found.entry
+                response.topics[found.topic].partitions[found.position] = found.entry
             }
         }
         return response

@@ -50,28 +50,28 @@ struct DescribeAclsHandler: RequestHandler {
         of bindings: [AclBinding]
     ) -> [DescribeAclsResponse.DescribeAclsResource] {
         var resources: [DescribeAclsResponse.DescribeAclsResource] = []
-        var places: [ResourceKey: Int] = [:]
+        var indices: [ResourceKey: Int] = [:]
         for binding in bindings {
             let key = ResourceKey(
                 type: binding.resourceType,
                 name: binding.resourceName,
                 pattern: binding.pattern
             )
-            let place = places[key] ?? resources.count
-            if place == resources.count {
+            let index = indices[key] ?? resources.count
+            if index == resources.count {
                 var resource = DescribeAclsResponse.DescribeAclsResource()
                 resource.resourceType = key.type.rawValue
                 resource.resourceName = key.name
                 resource.patternType = key.pattern.rawValue
                 resources.append(resource)
-                places[key] = place
+                indices[key] = index
             }
             var acl = DescribeAclsResponse.AclDescription()
             acl.principal = binding.principal.description
             acl.host = binding.host
             acl.operation = binding.operation.rawValue
             acl.permissionType = binding.permission.rawValue
-            resources[place].acls.append(acl)
+            resources[index].acls.append(acl)
         }
         return resources
     }

@@ -17,17 +17,17 @@ extension ShareAcknowledgeRequest.AcknowledgementBatch: AcknowledgementBatch {}
 struct ShareAcknowledgements {
     private(set) var partitions: [SharePartitionID] = []
     private(set) var parsed: [Result<[Acknowledgement], ShareError>] = []
-    private var places: [SharePartitionID: Int] = [:]
+    private var indices: [SharePartitionID: Int] = [:]
     private let allowsRenewal: Bool
 
     /// `allowsRenewal`: the request says that it renews locks.
     init(allowsRenewal: Bool) { self.allowsRenewal = allowsRenewal }
 
     mutating func add(_ batches: [some AcknowledgementBatch], for id: SharePartitionID) {
-        if let place = places[id] {
-            return parsed[place] = .failure(Self.invalid("a partition is acknowledged twice"))
+        if let index = indices[id] {
+            return parsed[index] = .failure(Self.invalid("a partition is acknowledged twice"))
         }
-        places[id] = partitions.count
+        indices[id] = partitions.count
         partitions.append(id)
         parsed.append(Result { () throws(ShareError) in try parse(batches) })
     }

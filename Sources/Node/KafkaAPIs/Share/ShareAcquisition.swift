@@ -8,7 +8,7 @@ import ShareDelivery
 
 /// Goes over the partitions of a share session until it has records, or its time is over.
 struct ShareAcquisition {
-    typealias Results = [(place: Int, result: Result<Delivery, ShareError>)]
+    typealias Results = [(index: Int, result: Result<Delivery, ShareError>)]
 
     /// How long a fetch that does not wait for records still waits for their read.
     private static let readTimeout = Int64.milliseconds(100)
@@ -37,19 +37,19 @@ struct ShareAcquisition {
         member = session.member
         let (image, count) = (requests.cache.image, session.partitions.count)
         for turn in 0..<count {
-            let place = (turn + Int(request.shareSessionEpoch)) % count
+            let position = (turn + Int(request.shareSessionEpoch)) % count
             do {
                 let groupID = try requests.locate(
-                    session.partitions[place],
+                    session.partitions[position],
                     in: image,
                     context.access
                 )
                 let shard = requests.service.shards[requests.shardIndex(of: groupID)]
                 let index = shards.firstIndex { $0.shard === shard } ?? shards.count
                 if index == shards.count { shards.append((shard, [])) }
-                shards[index].targets.append(ShareTarget(place: place, groupID: groupID))
+                shards[index].targets.append(ShareTarget(index: position, groupID: groupID))
             } catch {
-                refused.append((place, .failure(error)))
+                refused.append((position, .failure(error)))
             }
         }
     }

@@ -48,7 +48,7 @@ struct ShareFetchHandler: CallbackHandler {
             for topic in response.responses {
                 for partition in topic.partitions { reply.pending.add(fetched: partition.records) }
             }
-            reply.give(response)
+            reply.send(response)
         }
     }
 
@@ -110,8 +110,8 @@ struct ShareFetchHandler: CallbackHandler {
                 context,
                 maxBytes: maxBytes
             )
-            for (place, result) in await acquisition.run(arrival: arrival) {
-                outcomes[session.partitions[place]].fetched = result
+            for (index, result) in await acquisition.run(arrival: arrival) {
+                outcomes[session.partitions[index]].fetched = result
             }
         }
         return response(outcomes, group: session.member.group, for: context.client)
@@ -174,13 +174,13 @@ private struct Outcome {
 /// The partitions of a response, in the order in which they were first touched.
 private struct Outcomes {
     private(set) var all: [(id: SharePartitionID, outcome: Outcome)] = []
-    private var places: [SharePartitionID: Int] = [:]
+    private var indices: [SharePartitionID: Int] = [:]
 
     subscript(id: SharePartitionID) -> Outcome {
-        get { places[id].map { all[$0].outcome } ?? Outcome() }
+        get { indices[id].map { all[$0].outcome } ?? Outcome() }
         set {
-            if let place = places[id] { return all[place].outcome = newValue }
-            places[id] = all.count
+            if let index = indices[id] { return all[index].outcome = newValue }
+            indices[id] = all.count
             all.append((id, newValue))
         }
     }

@@ -84,16 +84,16 @@ struct ShareRequests: Sendable {
             [(target: ShareTarget, acknowledgements: [Acknowledgement])]()
         }
         var sent: [Int] = []
-        for (place, id) in acknowledgements.partitions.enumerated() {
+        for (index, id) in acknowledgements.partitions.enumerated() {
             do throws(ShareError) {
                 let groupID = try locate(id, in: image, context.access)
-                let items = try acknowledgements.parsed[place].get()
+                let items = try acknowledgements.parsed[index].get()
                 byShard[shardIndex(of: groupID)].append(
-                    (ShareTarget(place: sent.count, groupID: groupID), items)
+                    (ShareTarget(index: sent.count, groupID: groupID), items)
                 )
-                sent.append(place)
+                sent.append(index)
             } catch {
-                errors[place] = error
+                errors[index] = error
             }
         }
         guard !sent.isEmpty else { return errors }
@@ -102,7 +102,7 @@ struct ShareRequests: Sendable {
             await shard.acknowledge(items, by: member, wait)
         }
         await client.wait(for: wait.signal, atMost: .milliseconds(Int64(Self.commitTimeoutMs)))
-        for (place, error) in zip(sent, wait.errors) { errors[place] = error }
+        for (index, error) in zip(sent, wait.errors) { errors[index] = error }
         return errors
     }
 

@@ -59,19 +59,19 @@ struct AddPartitionsToTxnHandler: RequestHandler {
         }.distinct(by: \.self)
         let codes = await add(partitions, to: transaction, version, context.access)
         var results: [TopicResult] = []
-        var places: [String: Int] = [:]
+        var indices: [String: Int] = [:]
         for partition in partitions {
-            let place = places[partition.topic] ?? results.count
-            if place == results.count {
-                places[partition.topic] = place
+            let index = indices[partition.topic] ?? results.count
+            if index == results.count {
+                indices[partition.topic] = index
                 results.append(TopicResult())
-                results[place].name = partition.topic
+                results[index].name = partition.topic
             }
             var result = AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult()
             result.partitionIndex = partition.partition
             result.partitionErrorCode = (codes[partition] ?? .operationNotAttempted)
                 .wireValue(knowsProducerFenced: version >= 2)
-            results[place].resultsByPartition.append(result)
+            results[index].resultsByPartition.append(result)
         }
         return results
     }

@@ -31,7 +31,7 @@ struct PackedUpload: Sendable {
     func build() -> (outcomes: [Outcome], body: ObjectBody?) {
         var builder = ObjectBuilder(name: name, blockBytes: blockBytes)
         var outcomes = parts.map { _ in Outcome() }
-        for (place, part) in parts.enumerated() where builder.byteCount < maxBytes {
+        for (index, part) in parts.enumerated() where builder.byteCount < maxBytes {
             var batches: [RecordBatch] = []
             var left = maxBytes - builder.byteCount
             do {
@@ -42,14 +42,14 @@ struct PackedUpload: Sendable {
                     return left > 0 || batch.nextOffset <= part.plan.firstNew
                 }
             } catch {
-                outcomes[place].error = error
+                outcomes[index].error = error
             }
             guard let last = batches.last, last.nextOffset > part.plan.firstNew else { continue }
             var extent = builder.add(batches, uploaded: now)
             // A gap may begin below the start, where the bucket's records are not the cleaned ones.
             if batches[0].isGap { extent.offsets = part.plan.start..<last.nextOffset }
             extent.cleanedThrough = part.cleanedThrough
-            outcomes[place].extent = extent
+            outcomes[index].extent = extent
         }
         return (outcomes, builder.byteCount > 0 ? builder.finish() : nil)
     }

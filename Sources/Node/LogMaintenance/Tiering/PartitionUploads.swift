@@ -90,19 +90,19 @@ final class PartitionUploads: @unchecked Sendable {
     }
 
     func read(_ extent: RemoteExtent, into object: ObjectName) {
-        if let place = place(of: object) { inFlight[place].stage = .writing(extent) }
+        if let index = index(of: object) { inFlight[index].stage = .writing(extent) }
     }
 
     func stored(_ object: ObjectName) {
-        guard let place = place(of: object), let extent = inFlight[place].stage.extent else {
+        guard let index = index(of: object), let extent = inFlight[index].stage.extent else {
             return
         }
-        inFlight[place].stage = .stored(extent)
+        inFlight[index].stage = .stored(extent)
     }
 
     /// Gives up an upload that was not proposed, and those that continue it.
     func abandon(_ object: ObjectName) {
-        if let place = place(of: object) { inFlight.removeSubrange(place...) }
+        if let index = index(of: object) { inFlight.removeSubrange(index...) }
     }
 
     /// Proposes the uploads that are stored and whose turn it is; false if Raft refuses one.
@@ -132,7 +132,7 @@ final class PartitionUploads: @unchecked Sendable {
         return true
     }
 
-    private func place(of object: ObjectName) -> Int? {
+    private func index(of object: ObjectName) -> Int? {
         inFlight.firstIndex { $0.object == object }
     }
 

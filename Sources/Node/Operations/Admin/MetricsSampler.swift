@@ -129,7 +129,7 @@ final class MetricsSampler: Sendable {
                 else { continue }
                 var lag = known[id] ?? ReplicationLag(term: term)
                 if lag.term != term { lag = ReplicationLag(term: term) }
-                found.append((id, lag.look(at: now, end: end, slowest: slowest)))
+                found.append((id, lag.sample(at: now, end: end, slowest: slowest)))
                 next[id] = lag
             }
             known = next

@@ -21,7 +21,7 @@ struct ReplicationLag: Sendable {
     /// to have everything through `slowest`.
     ///
     /// - Returns: The lag in nanoseconds.
-    mutating func look(at now: Int64, end: UInt64, slowest: UInt64) -> Int64 {
+    mutating func sample(at now: Int64, end: UInt64, slowest: UInt64) -> Int64 {
         marks.removeAll { $0.end <= slowest }
         if end > slowest, end > marks.last?.end ?? 0 {
             if marks.count == Self.limit { thin() }

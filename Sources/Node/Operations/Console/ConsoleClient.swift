@@ -260,8 +260,8 @@ struct ConsoleClient: Sendable {
         to partition: Int32,
         of topic: MetadataImage.Topic
     ) async throws(ConsoleError) -> (errorCode: Int16, reason: String?, baseOffset: Int64) {
-        guard let place = topic.partitions[checked: partition],
-            let leader = sources.metadata.leadership(of: place, in: image)?.leader
+        guard let id = topic.partitions[checked: partition],
+            let leader = sources.metadata.leadership(of: id, in: image)?.leader
         else {
             throw ConsoleError(409, "nothing was written: partition \(partition) has no leader")
         }

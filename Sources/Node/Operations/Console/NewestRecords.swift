@@ -68,8 +68,8 @@ struct NewestRecords: Sendable {
     /// Adds the results of scanned windows.
     mutating func add(_ windows: [RecordScan.Partition]) {
         let byIndex = Dictionary(windows.map { ($0.index, $0) }) { first, _ in first }
-        for place in partitions.indices {
-            var partition = partitions[place]
+        for index in partitions.indices {
+            var partition = partitions[index]
             guard let window = byIndex[partition.index] else { continue }
             partition.isReadable = window.end != nil
             if let end = window.end, window.position >= end {
@@ -80,7 +80,7 @@ struct NewestRecords: Sendable {
                     partition.window *= 8
                 }
             }
-            partitions[place] = partition
+            partitions[index] = partition
         }
     }
 
@@ -113,14 +113,14 @@ struct NewestRecords: Sendable {
         while mayTake: (_ time: Int64, _ left: [Int]) -> Bool
     ) -> (taken: [RecordScan.Match], left: [Int]) {
         var (taken, left) = ([RecordScan.Match](), partitions.map(\.matches.count))
-        func last(_ place: Int) -> RecordScan.Match { partitions[place].matches[left[place] - 1] }
+        func last(_ index: Int) -> RecordScan.Match { partitions[index].matches[left[index] - 1] }
         while !isFull(taken) {
-            let places = left.indices.filter { left[$0] > 0 }
-            guard let place = places.max(by: { last($0).timestamp < last($1).timestamp }),
-                mayTake(last(place).timestamp, left)
+            let indices = left.indices.filter { left[$0] > 0 }
+            guard let index = indices.max(by: { last($0).timestamp < last($1).timestamp }),
+                mayTake(last(index).timestamp, left)
             else { break }
-            taken.append(last(place))
-            left[place] -= 1
+            taken.append(last(index))
+            left[index] -= 1
         }
         return (taken, left)
     }

@@ -65,12 +65,12 @@ struct RecordFetcher {
     private static func advance(_ earlier: RecordScan, with fetched: Fetched) -> RecordScan {
         var scan = earlier
         let decoder = RecordDecoder()
-        for (place, partition) in earlier.partitions.enumerated() {
+        for (index, partition) in earlier.partitions.enumerated() {
             switch fetched[partition.index] {
-            case .success(let data): scan.take(data, at: place, decoder: decoder)
+            case .success(let data): scan.take(data, at: index, decoder: decoder)
             case .failure(let error) where partition.end != nil:
                 scan.errors.append((partition.index, error.message))
-                scan.partitions[place].end = nil
+                scan.partitions[index].end = nil
             default: break
             }
         }

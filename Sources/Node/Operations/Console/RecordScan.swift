@@ -90,15 +90,15 @@ struct RecordScan: Sendable {
 
     var unfinished: [Partition] { partitions.filter(wantsMore) }
 
-    /// Scans a fetch response for the partition at `place`.
+    /// Scans a fetch response for the partition at `index`.
     ///
     /// It stops at a record whose schema must be looked up, and can then be called again with the
     /// same response.
-    mutating func take(_ data: FetchResponse.PartitionData, at place: Int, decoder: RecordDecoder) {
+    mutating func take(_ data: FetchResponse.PartitionData, at index: Int, decoder: RecordDecoder) {
         var rest = data.records?.joined() ?? ByteSlice()
         var aborted = (data.abortedTransactions ?? []).sorted { $0.firstOffset > $1.firstOffset }
         var abortedProducers: Set<Int64> = []
-        while wantsMore(partitions[place]), let batch = try? RecordBatch.framed(rest) {
+        while wantsMore(partitions[index]), let batch = try? RecordBatch.framed(rest) {
             rest = rest.dropFirst(batch.bytes.count)
             while let next = aborted.last, next.firstOffset <= batch.lastOffset.rawValue {
                 abortedProducers.insert(aborted.removeLast().producerId)
@@ -107,29 +107,29 @@ struct RecordScan: Sendable {
                 if TransactionMarker(batch)?.outcome == .abort {
                     abortedProducers.remove(batch.producerID)
                 }
-            } else if batch.lastOffset.rawValue >= partitions[place].position,
+            } else if batch.lastOffset.rawValue >= partitions[index].position,
                 !batch.isTransactional || !abortedProducers.contains(batch.producerID)
             {
                 do {
-                    guard try walk(batch, at: place, decoder) else { return }
+                    guard try walk(batch, at: index, decoder) else { return }
                 } catch {
                     let offset = batch.baseOffset.rawValue
-                    report("the batch at offset \(offset) is skipped: \(error)", at: place)
+                    report("the batch at offset \(offset) is skipped: \(error)", at: index)
                     scannedBytes += Self.maxScannedBytes / 8
                 }
             }
-            partitions[place].advance(to: batch.nextOffset.rawValue)
+            partitions[index].advance(to: batch.nextOffset.rawValue)
         }
     }
 
-    private mutating func report(_ failure: String, at place: Int) {
-        if errors.count < 100 { errors.append((partitions[place].index, failure)) }
+    private mutating func report(_ failure: String, at index: Int) {
+        if errors.count < 100 { errors.append((partitions[index].index, failure)) }
     }
 
     /// Scans a batch; false if a limit was reached within it, or a schema must be looked up.
     private mutating func walk(
         _ batch: RecordBatch,
-        at place: Int,
+        at index: Int,
         _ decoder: RecordDecoder
     ) throws -> Bool {
         let bytes = try decoder.recordBytes(of: batch)
@@ -161,29 +161,29 @@ struct RecordScan: Sendable {
                         isMatch || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
                 }
                 let offset = batch.offset(of: entry).rawValue
-                guard offset >= partitions[place].position else { continue }
+                guard offset >= partitions[index].position else { continue }
                 let (key, value) = (entry.key.map { bytes[$0] }, entry.value.map { bytes[$0] })
-                if offset < partitions[place].end ?? .min {
+                if offset < partitions[index].end ?? .min {
                     payloads.prepare(.key, key, header: schemaHeaders.key)
                     payloads.prepare(.value, value, header: schemaHeaders.value)
                 }
                 // The rest of the batch is walked only to collect the schemas that it needs.
                 guard payloads.wanted.isEmpty else { continue }
                 // Compaction may have removed the last offsets of the range.
-                if let end = partitions[place].end, offset >= end {
-                    partitions[place].position = end
+                if let end = partitions[index].end, offset >= end {
+                    partitions[index].position = end
                 }
-                guard wantsMore(partitions[place]), kept < Self.maxResponseBytes else {
+                guard wantsMore(partitions[index]), kept < Self.maxResponseBytes else {
                     return false
                 }
                 scanned += 1
-                partitions[place].scanned += 1
-                if partitions[place].scanned == 1 {
-                    partitions[place].firstTimestamp = batch.timestamp(of: entry)
+                partitions[index].scanned += 1
+                if partitions[index].scanned == 1 {
+                    partitions[index].firstTimestamp = batch.timestamp(of: entry)
                 }
-                partitions[place].advance(to: offset &+ 1)
+                partitions[index].advance(to: offset &+ 1)
                 let annotation = annotate?(
-                    partitions[place].index,
+                    partitions[index].index,
                     DeadLetter(
                         offset: offset,
                         timestamp: batch.timestamp(of: entry),
@@ -218,7 +218,7 @@ struct RecordScan: Sendable {
                 if !fields.isEmpty { checkDeadline() }
                 if meetsConditions == nil {
                     let remedy = "simplify it, or name a shorter field"
-                    report("offset \(offset) is too long for the pattern; \(remedy)", at: place)
+                    report("offset \(offset) is too long for the pattern; \(remedy)", at: index)
                 }
                 guard meetsConditions == true else { continue }
                 var size = 0
@@ -256,7 +256,7 @@ struct RecordScan: Sendable {
                     ])
                 }
                 let record = JSONValue.object([
-                    "partition": .integer(partitions[place].index), "offset": .offset(offset),
+                    "partition": .integer(partitions[index].index), "offset": .offset(offset),
                     // The range of JavaScript's Date.
                     "timestamp_ms": .optional(
                         (0...8_640_000_000_000_000).contains(time) ? time : nil
@@ -269,7 +269,7 @@ struct RecordScan: Sendable {
                 // A small record takes far more memory as JSON than in its batch.
                 scannedBytes += 1_024 * (1 + shown.count)
                 kept += size
-                partitions[place].matches.append(
+                partitions[index].matches.append(
                     Match(offset: offset, timestamp: time, json: json, byteCount: size)
                 )
             }
@@ -361,18 +361,18 @@ struct RecordScan: Sendable {
         var left = partitions.map { $0.matches[...] }
         var (records, bytes) = ([JSONValue](), 0)
         while records.count < limit, bytes < Self.maxResponseBytes {
-            let heads = left.indices.lazy.compactMap { [left] place in
-                left[place].first.map { (place, $0) }
+            let heads = left.indices.lazy.compactMap { [left] index in
+                left[index].first.map { (index, $0) }
             }
-            guard let (place, match) = heads.min(by: { $0.1.timestamp < $1.1.timestamp }) else {
+            guard let (index, match) = heads.min(by: { $0.1.timestamp < $1.1.timestamp }) else {
                 break
             }
-            left[place].removeFirst()
+            left[index].removeFirst()
             records.append(match.json)
             bytes += match.byteCount
         }
-        for (place, rest) in left.enumerated() {
-            if let first = rest.first { partitions[place].position = first.offset }
+        for (index, rest) in left.enumerated() {
+            if let first = rest.first { partitions[index].position = first.offset }
         }
         return records
     }

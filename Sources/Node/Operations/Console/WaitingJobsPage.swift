@@ -85,8 +85,8 @@ struct WaitingJobsPage {
             .filter { $0.waiting > 0 }.sorted { $0.waiting > $1.waiting }
             .prefix(min(limit, maxPartitions))
         var left = limit
-        let parts = fullest.enumerated().reversed().map { place, partition in
-            let part = min(partition.waiting, left / (place + 1))
+        let parts = fullest.enumerated().reversed().map { index, partition in
+            let part = min(partition.waiting, left / (index + 1))
             left -= part
             return (id: partition.id, limit: part)
         }
@@ -120,19 +120,19 @@ struct WaitingJobsPage {
         let deadline = client.cluster.loop.clock.monotonicNanoseconds + RecordsPage.timeout
         let listed = found.indices.filter { !found[$0].jobs.isEmpty }
         let byTopic = Dictionary(grouping: listed) { found[$0].id.topic }
-        for (name, places) in byTopic.sorted(by: { $0.key < $1.key }) {
+        for (name, indices) in byTopic.sorted(by: { $0.key < $1.key }) {
             guard client.access(.fetch).allows(.read, on: .topic(name)),
                 let topic = client.image.topic(name)
             else { continue }
             var scan = RecordScan(filter: "", limit: .max, maxBytes: 256)
-            scan.partitions = places.map {
+            scan.partitions = indices.map {
                 RecordScan.Partition(found[$0].id.partition, at: found[$0].jobs.map(\.offset))
             }
             scan = await RecordFetcher(client: client, topic: topic, isReadCommitted: false)
                 .complete(scan, until: deadline)
-            for (place, read) in zip(places, scan.partitions) {
-                for match in read.matches { found[place].keys[match.offset] = match.json["key"] }
-                found[place].errors += scan.errors.filter { $0.partition == read.index }
+            for (index, read) in zip(indices, scan.partitions) {
+                for match in read.matches { found[index].keys[match.offset] = match.json["key"] }
+                found[index].errors += scan.errors.filter { $0.partition == read.index }
                     .map { "keys are missing: \($0.message)" }
             }
         }

@@ -18,7 +18,7 @@ package final class ShardFetch: @unchecked Sendable {
 
     /// Identifies the read that an outcome belongs to.
     package struct Tag {
-        package let place: Int
+        package let index: Int
         /// After the read, `nil` unless the watch was set.
         package fileprivate(set) var watch: PartitionWatch?
     }
@@ -41,8 +41,8 @@ package final class ShardFetch: @unchecked Sendable {
         items.reserveCapacity(count)
     }
 
-    package func add(_ item: consuming ReadItem, at place: Int, watch: PartitionWatch?) {
-        tags.append(Tag(place: place, watch: watch))
+    package func add(_ item: consuming ReadItem, at index: Int, watch: PartitionWatch?) {
+        tags.append(Tag(index: index, watch: watch))
         items.append(item)
     }
 

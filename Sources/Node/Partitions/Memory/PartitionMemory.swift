@@ -46,7 +46,7 @@ struct PartitionMemory {
         return producers.bytes < before
     }
 
-    func charge(_ bytes: Int, forState place: Int) { states[place]?.bytes = bytes }
+    func charge(_ bytes: Int, forState index: Int) { states[index]?.bytes = bytes }
 
     func release() {
         (producers.bytes, aborted.bytes) = (0, 0)

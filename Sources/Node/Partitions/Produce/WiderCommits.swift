@@ -37,8 +37,8 @@ extension PartitionReplica {
         let status = status
         let held = { (voters: [ReplicaID]) in
             let matches = status.peers.filter { voters.contains($0.id) }.map(\.match).sorted(by: >)
-            let place = min(count, voters.count) - 1
-            return matches.indices.contains(place) ? matches[place] : .zero
+            let position = min(count, voters.count) - 1
+            return matches.indices.contains(position) ? matches[position] : .zero
         }
         let membership = status.membership
         guard membership.isJoint else { return held(membership.voters) }

@@ -132,9 +132,9 @@ final class DirectWriter: @unchecked Sendable {
 
     private func beginWrites() {
         while scheduler.takesDirectWrite,
-            let place = queue.firstIndex(where: { !flusher.holdsBackWrites(of: $0.partition) })
+            let index = queue.firstIndex(where: { !flusher.holdsBackWrites(of: $0.partition) })
         {
-            begin(queue.remove(at: place))
+            begin(queue.remove(at: index))
         }
         planQueueCheck()
     }

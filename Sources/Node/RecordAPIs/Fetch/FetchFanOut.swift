@@ -28,7 +28,7 @@ final class FetchFanOut: @unchecked Sendable {
     /// Adds a read to the next round, which has at most `count` reads.
     func add(
         _ item: consuming ReadItem,
-        at place: Int,
+        at position: Int,
         of count: Int = 1,
         watch: PartitionWatch? = nil
     ) {
@@ -39,7 +39,7 @@ final class FetchFanOut: @unchecked Sendable {
             part.reserveCapacity(count / shards.count)
             due.append(part)
         }
-        part.add(item, at: place, watch: watch)
+        part.add(item, at: position, watch: watch)
     }
 
     /// Performs a round; the watches that it sets report to `list`.

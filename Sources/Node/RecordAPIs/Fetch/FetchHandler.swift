@@ -41,7 +41,7 @@ package struct FetchHandler: CallbackHandler {
         if let usage = response.pending.usage,
             !usage.limit(maxBytes: &request.maxBytes, isIncremental: request.isIncremental)
         {
-            return response.give(FetchResponse())
+            return response.send(FetchResponse())
         }
         let (client, budget) = (context.client, context.budget)
         let fetch = FetchInbox.Fetch(request: request, context: context, response: response)
@@ -72,19 +72,19 @@ package struct FetchHandler: CallbackHandler {
         while let fetch = await inbox.next(from: client) {
             let (request, context) = (fetch.request, fetch.context)
             guard (0...1).contains(request.isolationLevel) else {
-                fetch.response.give(FetchResponse(refusing: request, version: context.apiVersion))
+                fetch.response.send(FetchResponse(refusing: request, version: context.apiVersion))
                 continue
             }
             let own = inbox.session.load(ordering: .relaxed)
             switch open(request, context, sessions, ownSession: own, spare: reader.spare) {
-            case .rejected(let code): fetch.response.give(FetchResponse(error: code))
+            case .rejected(let code): fetch.response.send(FetchResponse(error: code))
             case .plan(let plan):
                 begin(request, context, in: plan.session)
                 reader.begin(request, in: plan.session)
                 await reader.read()
                 reader.countRecords(in: fetch.response.pending)
                 let response = respond(to: request, context, plan, &reader)
-                fetch.response.give(response)
+                fetch.response.send(response)
                 // Release the records only now, when the connection has charged them.
                 reader.end()
                 sessions.steps.increment(by: plan.session.endFetch())
@@ -211,8 +211,8 @@ extension FetchResponse {
     /// Replaces storage errors, which clients do not know before version 6.
     fileprivate mutating func translateErrors() {
         for topic in responses.indices {
-            for place in responses[topic].partitions.indices {
-                responses[topic].partitions[place].errorCode.hideStorageError()
+            for index in responses[topic].partitions.indices {
+                responses[topic].partitions[index].errorCode.hideStorageError()
             }
         }
     }

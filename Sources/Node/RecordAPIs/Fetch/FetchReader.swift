@@ -124,18 +124,18 @@ struct FetchReader {
         let now = session.terms.nearNodes.isEmpty ? nil : client.loop.clock.monotonicNanoseconds
         for slot in session.due[results.found.count...] {
             let entry = session[slot]
-            let place = results.found.count
+            let index = results.found.count
             results.found.append(
                 FetchResult(slot: slot, turn: entry.turn, outcome: ReadOutcome(error: .none))
             )
             switch entry.source {
             case .group(let group):
-                results.found[place].groupID = group
+                results.found[index].groupID = group
                 guard let now else { continue }
                 let mayRefer = referrals.mayRefer(group, at: entry.fetchOffset, now: now)
-                results.found[place].staysHere = !mayRefer
+                results.found[index].staysHere = !mayRefer
             case .refused(let error):
-                results.found[place].outcome.error = error
+                results.found[index].outcome.error = error
                 refusedCount += 1
             }
         }
@@ -153,12 +153,12 @@ struct FetchReader {
 
     /// Counts the records of the response as fetched.
     func countRecords(in pending: PendingResponse) {
-        for place in reading {
-            let bytes = results.found[place].outcome.records.count
+        for index in reading {
+            let bytes = results.found[index].outcome.records.count
             guard bytes > 0 else { continue }
-            pending.add(fetched: results.found[place].outcome.records)
-            guard !results.found[place].outcome.isGap,
-                let (traffic, offsets) = results.found[place].outcome.source
+            pending.add(fetched: results.found[index].outcome.records)
+            guard !results.found[index].outcome.isGap,
+                let (traffic, offsets) = results.found[index].outcome.source
             else { continue }
             traffic.fetched(records: offsets, bytes: bytes)
         }
@@ -167,8 +167,8 @@ struct FetchReader {
     mutating func rememberReferrals() {
         guard round.mustBeReported, !session.terms.nearNodes.isEmpty else { return }
         let now = client.loop.clock.monotonicNanoseconds
-        for place in reading {
-            let result = results.found[place]
+        for index in reading {
+            let result = results.found[index]
             let (outcome, offset) = (result.outcome, session[result.slot].fetchOffset)
             let isReadCommitted = session.terms.isReadCommitted
             let end = isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
@@ -184,20 +184,20 @@ struct FetchReader {
     /// Adds the leaders of partitions that were requested from the wrong node (KIP-951), or omits
     /// them if the client's version lacks the field.
     mutating func nameLeaders(_ isUnderstood: Bool) {
-        for place in reading where results.found[place].outcome.error != .none {
+        for index in reading where results.found[index].outcome.error != .none {
             guard isUnderstood else {
-                results.found[place].outcome.leader = nil
+                results.found[index].outcome.leader = nil
                 continue
             }
-            let outcome = results.found[place].outcome
+            let outcome = results.found[index].outcome
             guard outcome.error == .notLeaderOrFollower, outcome.leader == nil else { continue }
             // No local replica knows the leader, so use the metadata.
             let image = cache.image
-            guard let partition = results.found[place].groupID.flatMap(image.partition(ofGroup:)),
+            guard let partition = results.found[index].groupID.flatMap(image.partition(ofGroup:)),
                 let found = cache.leadership(of: partition, in: image),
                 found.leader != cache.nodeID
             else { continue }
-            results.found[place].outcome.leader = KnownLeader(id: found.leader, epoch: found.epoch)
+            results.found[index].outcome.leader = KnownLeader(id: found.leader, epoch: found.epoch)
         }
     }
 
@@ -264,8 +264,8 @@ struct FetchReader {
         dropRecords()
         // A download continues into the cache if the fetch ends first.
         var downloads: [(completion: DownloadCompletion, token: Int)] = []
-        for place in reading where round.hasDownload {
-            guard let download = results.found[place].outcome.download else { continue }
+        for index in reading where round.hasDownload {
+            guard let download = results.found[index].outcome.download else { continue }
             downloads.append((download, download.notify { [signal] in signal.fire() }))
         }
         session.changes.notify(signal)
@@ -284,21 +284,21 @@ struct FetchReader {
     }
 
     private mutating func dropRecords() {
-        for place in reading { results.found[place].outcome.records = ByteRope() }
+        for index in reading { results.found[index].outcome.records = ByteRope() }
         charge.releaseAll()
     }
 
-    private func item(_ place: Int, _ entry: FetchSession.Entry, _ mode: ReadMode) -> ReadItem {
-        guard let group = results.found[place].groupID else {
+    private func item(_ index: Int, _ entry: FetchSession.Entry, _ mode: ReadMode) -> ReadItem {
+        guard let group = results.found[index].groupID else {
             preconditionFailure(
-                "the refused partition in slot \(results.found[place].slot) is read"
+                "the refused partition in slot \(results.found[index].slot) is read"
             )
         }
         return entry.readItem(
             of: group,
             mode,
             under: session.terms,
-            staysHere: results.found[place].staysHere,
+            staysHere: results.found[index].staysHere,
             waits: waits
         )
     }
@@ -322,18 +322,18 @@ struct FetchReader {
         takeOutcomes()
         round = Round()
         for position in reading.indices {
-            let place = reading[position]
-            if reading.count > 1, mustRead(place, within: space) {
-                dropRecords(at: place)
+            let index = reading[position]
+            if reading.count > 1, mustRead(index, within: space) {
+                dropRecords(at: index)
                 if space.isUsedUp {
-                    results.found[place].outcome.isFinal = true
+                    results.found[index].outcome.isFinal = true
                 } else {
                     planRound(from: position, within: space)
                     await shards.read(.never, for: session.changes)
                     takeOutcomes()
                 }
             }
-            round.accept(&results.found[place], of: session, into: &space)
+            round.accept(&results.found[index], of: session, into: &space)
         }
     }
 
@@ -341,58 +341,58 @@ struct FetchReader {
         collectDue()
         reading.removeAll(keepingCapacity: true)
         reading.reserveCapacity(results.order.count)
-        for place in results.order
-        where results.found[place].groupID != nil && !session[results.found[place].slot].isQuiet {
-            reading.append(place)
+        for index in results.order
+        where results.found[index].groupID != nil && !session[results.found[index].slot].isQuiet {
+            reading.append(index)
         }
         let mode: ReadMode = reading.count > 1 ? .ahead(bytes: space.bytes) : .inOrder(space)
-        for place in reading {
-            let slot = results.found[place].slot
+        for index in reading {
+            let slot = results.found[index].slot
             let entry = session[slot]
             let watch = entry.watch == 0 ? session.makeWatch(for: slot) : nil
-            shards.add(item(place, entry, mode), at: place, of: reading.count, watch: watch)
+            shards.add(item(index, entry, mode), at: index, of: reading.count, watch: watch)
         }
     }
 
     /// Whether the read-ahead result differs from what a read in order would return.
-    private func mustRead(_ place: Int, within space: ResponseSpace) -> Bool {
-        if case .deferred = results.found[place].outcome.omission { return true }
-        let count = results.found[place].outcome.records.count
-        let isBatchTooLarge = count == 0 && results.found[place].outcome.isFinal
+    private func mustRead(_ index: Int, within space: ResponseSpace) -> Bool {
+        if case .deferred = results.found[index].outcome.omission { return true }
+        let count = results.found[index].outcome.records.count
+        let isBatchTooLarge = count == 0 && results.found[index].outcome.isFinal
         return count > space.bytes || isBatchTooLarge && space.mustReturnOne
     }
 
     /// Plans a round with the next partition, and the later deferred ones that fit even if all
     /// earlier ones take their expected bytes.
     private func planRound(from position: Int, within space: ResponseSpace) {
-        func add(_ place: Int, _ mode: ReadMode) {
-            shards.add(item(place, session[results.found[place].slot], mode), at: place)
+        func add(_ index: Int, _ mode: ReadMode) {
+            shards.add(item(index, session[results.found[index].slot], mode), at: index)
         }
         let first = reading[position]
         add(first, .inOrder(space))
         guard case .deferred(let expected) = results.found[first].outcome.omission else { return }
         var free = space.bytes - expected
-        for place in reading[(position + 1)...] {
-            free -= results.found[place].outcome.records.count
-            guard case .deferred(let bytes) = results.found[place].outcome.omission else {
+        for index in reading[(position + 1)...] {
+            free -= results.found[index].outcome.records.count
+            guard case .deferred(let bytes) = results.found[index].outcome.omission else {
                 continue
             }
             guard bytes > 0, bytes <= free else { return }
             free -= bytes
-            add(place, .overlapping(bytes: bytes))
+            add(index, .overlapping(bytes: bytes))
         }
     }
 
     private mutating func takeOutcomes() {
         let (shards, session) = (self.shards, self.session)
         shards.drain { tag, outcome in
-            swap(&results.found[tag.place].outcome, &outcome)
+            swap(&results.found[tag.index].outcome, &outcome)
             if let watch = tag.watch { session.adopt(watch) }
         }
     }
 
-    private mutating func dropRecords(at place: Int) {
-        charge.release(results.found[place].outcome.records)
-        results.found[place].outcome.records = ByteRope()
+    private mutating func dropRecords(at index: Int) {
+        charge.release(results.found[index].outcome.records)
+        results.found[index].outcome.records = ByteRope()
     }
 }

@@ -41,15 +41,15 @@ struct FetchResults {
     mutating func takeResponse(to plan: FetchPlan) -> FetchResponse {
         var builder = ResponseBuilder(plan, expecting: order.count)
         var unknown: [Int] = []
-        for place in order where builder.isNews(&found[place]) {
-            if found[place].outcome.error.isOfUnknownPartition {
-                unknown.append(place)
+        for index in order where builder.isNews(&found[index]) {
+            if found[index].outcome.error.isOfUnknownPartition {
+                unknown.append(index)
             } else {
-                builder.append(&found[place])
+                builder.append(&found[index])
             }
         }
         // Kafka lists unknown partitions last.
-        for place in unknown { builder.append(&found[place]) }
+        for index in unknown { builder.append(&found[index]) }
         return builder.finish()
     }
 }

@@ -62,7 +62,7 @@ extension AuthorizedRequest {
                 amend(&$0)
             }
             return rest
-        case .refused(let response): reply.give(response)
+        case .refused(let response): reply.send(response)
         case .disconnected(let end): reply.close(end)
         }
         return nil

@@ -11,7 +11,7 @@ package struct HandlerResponse<Request: KafkaRequest>: Sendable {
     var amendment: Authorization<Request>.Amendment?
 
     /// Sends the response; `nil` if the request gets none.
-    package func give(_ response: Request.Response?) {
+    package func send(_ response: Request.Response?) {
         var response = response
         if let amendment {
             guard var amended = response.take() else { return close(.refusedWithoutResponse) }

@@ -47,7 +47,7 @@ extension AnyRequestHandler {
         self.init(H.versions) { (request: H.Request, context, response) in
             Task.immediate(executorPreference: context.client.loop) {
                 do throws(ConnectionEnd) {
-                    response.give(try await handler.handle(request, context))
+                    response.send(try await handler.handle(request, context))
                 } catch {
                     response.close(error)
                 }

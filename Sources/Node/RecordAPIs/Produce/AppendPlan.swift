@@ -126,8 +126,8 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         var (count, bytes) = (0, 0)
         for topic in request.topicData {
             count += topic.partitionData.count
-            for place in topic.partitionData.indices {
-                bytes += topic.partitionData[place].records?.count ?? 0
+            for index in topic.partitionData.indices {
+                bytes += topic.partitionData[index].records?.count ?? 0
             }
         }
         targets.reserveCapacity(count)
@@ -139,19 +139,19 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         for topic in request.topicData.indices { prepare(topic, in: scope) }
     }
 
-    private func prepare(_ place: Int, in scope: Scope) {
-        let parts = request.topicData[place].partitionData
+    private func prepare(_ index: Int, in scope: Scope) {
+        let parts = request.topicData[index].partitionData
         guard !parts.isEmpty else { return }
-        guard let topic = resolveTopic(place) else {
+        guard let topic = resolveTopic(index) else {
             let isByID = version >= Self.topicIDVersion
-            return refuse(place, with: isByID ? .unknownTopicId : .unknownTopicOrPartition)
+            return refuse(index, with: isByID ? .unknownTopicId : .unknownTopicOrPartition)
         }
         for part in parts.indices {
             let records = parts[part].records?.joined() ?? ByteSlice()
             switch route(records, to: parts[part].index, of: topic, in: scope) {
-            case .call(let call): targets.append(Target(topic: place, partition: part, call: call))
+            case .call(let call): targets.append(Target(topic: index, partition: part, call: call))
             case .refused(let result):
-                targets.append(Target(topic: place, partition: part, result: result))
+                targets.append(Target(topic: index, partition: part, result: result))
             }
         }
     }
@@ -238,7 +238,9 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     /// The single call to a shard, whose tag is its index in `calls`.
     private func call(toLoop index: Int, in scope: Scope) -> AppendCall {
-        if let place = lastCall(to: .loop(index)), let known = calls[place].local { return known }
+        if let position = lastCall(to: .loop(index)), let known = calls[position].local {
+            return known
+        }
         let local = finishedCalls.popLast() ?? AppendCall(from: loop, to: cache.shards[index])
         (local.shard, local.tag) = (cache.shards[index], calls.count)
         local.items.reserveCapacity((scope.batches + loopCount - 1) / loopCount)
@@ -298,7 +300,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
             ? ForwardedProduce.version : min(version, ForwardedProduce.newestVersion)
         let client = sender?.identity.flatMap { cache.published.forwarded($0, by: cache.nodeID) }
         Task.immediate(executorPreference: loop) {
-            let outcome = await proxy.pass(passed, version: version, of: client, to: node)
+            let outcome = await proxy.forward(passed, version: version, of: client, to: node)
             self.settle(callID, Self.results(outcome, passed))
         }
     }
@@ -413,11 +415,11 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
             responses.removeAll(keepingCapacity: true)
             let parts = request.topicData[topic].partitionData
             responses.reserveCapacity(parts.count)
-            for place in parts.indices {
+            for index in parts.indices {
                 // Fill it in place, because appending a finished one would copy it.
                 responses.append(.init())
-                responses[place].index = parts[place].index
-                responses[place].describe(targets[next].result, &recordErrors)
+                responses[index].index = parts[index].index
+                responses[index].describe(targets[next].result, &recordErrors)
                 next += 1
             }
             lastResponse.responses[topic].partitionResponses = responses

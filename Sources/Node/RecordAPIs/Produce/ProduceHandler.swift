@@ -100,11 +100,11 @@ enum ProduceSender {
             if plan.request.acks != 0 {
                 var response = plan.response(ClientAddresses(for: client, in: cache))
                 if reply.version < 4 { response.translateErrors() }
-                reply.give(response)
+                reply.send(response)
             } else if let failure = plan.firstFailure {
                 reply.close(ConnectionEnd(reason: failure))
             } else {
-                reply.give(nil)
+                reply.send(nil)
             }
         }
     }
@@ -114,8 +114,8 @@ extension ProduceResponse {
     /// Replaces storage errors, which clients do not know before version 4.
     fileprivate mutating func translateErrors() {
         for topic in responses.indices {
-            for place in responses[topic].partitionResponses.indices {
-                responses[topic].partitionResponses[place].errorCode.hideStorageError()
+            for index in responses[topic].partitionResponses.indices {
+                responses[topic].partitionResponses[index].errorCode.hideStorageError()
             }
         }
     }

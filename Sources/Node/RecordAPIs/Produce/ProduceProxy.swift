@@ -63,7 +63,7 @@ package actor ProduceProxy: LoopActor {
     /// Forwards a produce to another node, and waits at most the request's timeout.
     ///
     /// Produces from one loop to one node arrive in order.
-    nonisolated func pass(
+    nonisolated func forward(
         _ request: ProduceRequest,
         version: Int16 = ForwardedProduce.version,
         of client: ForwardedClient? = nil,
@@ -84,10 +84,14 @@ package actor ProduceProxy: LoopActor {
         }
         let timeout = Int64.milliseconds(Int64(max(0, request.timeoutMs)))
         let deadline = loop.clock.monotonicNanoseconds + timeout
-        return await pass(payload, to: node, until: deadline)
+        return await forward(payload, to: node, until: deadline)
     }
 
-    private func pass(_ payload: ByteRope, to node: Int32, until deadline: Int64) async -> Outcome {
+    private func forward(
+        _ payload: ByteRope,
+        to node: Int32,
+        until deadline: Int64
+    ) async -> Outcome {
         let lane = lanes[node] ?? Lane()
         lanes[node] = lane
         return await withUnsafeContinuation { asking in

@@ -9,10 +9,10 @@ struct RecordErrors {
     mutating func take(of result: AppendResult) -> [ProduceResponse.BatchIndexAndErrorMessage] {
         let records = (result.rejectedRecords ?? []).prefix(1 + remaining)
         remaining -= max(0, records.count - 1)
-        return records.enumerated().map { place, record in
+        return records.enumerated().map { index, record in
             var error = ProduceResponse.BatchIndexAndErrorMessage()
             error.batchIndex = record.index
-            error.batchIndexErrorMessage = place == 0 ? result.message : record.reason?.rawValue
+            error.batchIndexErrorMessage = index == 0 ? result.message : record.reason?.rawValue
             return error
         }
     }

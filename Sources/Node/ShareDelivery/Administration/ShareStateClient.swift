@@ -35,7 +35,7 @@ package final class ShareStateClient: Sendable {
         }
         return await callLeaders(of: partitions, failure: { $0 }) { node, targets in
             let items = targets.map { target in
-                let change = changes[target.place]
+                let change = changes[target.index]
                 return ShareStateServer.Change(
                     groupID: target.groupID,
                     stateEpoch: change.stateEpoch,
@@ -91,18 +91,18 @@ package final class ShareStateClient: Sendable {
         var results: [(error: ErrorCode, progress: ByteSlice?)] = partitions.map { _ in
             (.messageTooLarge, nil)
         }
-        var places = Array(partitions.indices)
-        while !places.isEmpty {
-            let found = await read(group: group, places.map { partitions[$0] }, on: loop)
+        var indices = Array(partitions.indices)
+        while !indices.isEmpty {
+            let found = await read(group: group, indices.map { partitions[$0] }, on: loop)
             var left: [Int] = []
-            for (place, (error, state)) in zip(places, found) {
+            for (index, (error, state)) in zip(indices, found) {
                 if state != nil, state?.progress == nil {
-                    left.append(place)
+                    left.append(index)
                 } else {
-                    results[place] = (error, state?.progress)
+                    results[index] = (error, state?.progress)
                 }
             }
-            places = left.count < places.count ? left : []
+            indices = left.count < indices.count ? left : []
         }
         return results
     }
@@ -116,17 +116,17 @@ package final class ShareStateClient: Sendable {
         var results = partitions.map { _ in failure(.requestTimedOut) }
         var byNode: [Int32: [ShareTarget]] = [:]
         let image = environment.published.current
-        for (place, id) in partitions.enumerated() {
+        for (index, id) in partitions.enumerated() {
             do throws(ShareError) {
                 let partition = try image.partition(id, in: image.storedTopic(id.topicID))
                 guard let node = environment.leaders.leader(of: partition, in: image) else {
                     throw ShareError(.leaderNotAvailable)
                 }
                 byNode[node, default: []].append(
-                    ShareTarget(place: place, groupID: partition.groupID)
+                    ShareTarget(index: index, groupID: partition.groupID)
                 )
             } catch {
-                results[place] = failure(error.code)
+                results[index] = failure(error.code)
             }
         }
         var calls: [(targets: ArraySlice<ShareTarget>, task: Task<[Value]?, Never>)] = []
@@ -138,7 +138,7 @@ package final class ShareStateClient: Sendable {
         }
         for (targets, task) in calls {
             for (target, result) in zip(targets, await task.value ?? []) {
-                results[target.place] = result
+                results[target.index] = result
             }
         }
         return results

@@ -159,8 +159,8 @@ struct DeadLetterRound: ~Copyable {
             return letter.headers = headers
         }
         let first = headers.lastIndex { $0.key == DeadLetter.separator } ?? -1
-        for (place, header) in headers.enumerated() {
-            if place > first, hasPrefix(header), !DeadLetter.movedHeaders.contains(header.key) {
+        for (index, header) in headers.enumerated() {
+            if index > first, hasPrefix(header), !DeadLetter.movedHeaders.contains(header.key) {
                 letter.history.append(header)
             } else {
                 letter.headers.append(header)

@@ -7,12 +7,12 @@ package final class AcknowledgementWait: Sendable {
     /// One partition's part.
     struct Slot {
         fileprivate let wait: AcknowledgementWait
-        fileprivate let place: Int
+        fileprivate let index: Int
 
         func finish(_ error: ShareError?) {
             let isLast = wait.state.withLock {
-                precondition($0.remaining > 0, "partition \(place) finishes after all have")
-                $0.errors[place] = error
+                precondition($0.remaining > 0, "partition \(index) finishes after all have")
+                $0.errors[index] = error
                 $0.remaining -= 1
                 return $0.remaining == 0
             }
@@ -31,5 +31,5 @@ package final class AcknowledgementWait: Sendable {
     /// Per partition: `nil` once committed, and a timeout while the outcome is not known.
     package var errors: [ShareError?] { state.withLock { $0.errors } }
 
-    func slot(_ place: Int) -> Slot { Slot(wait: self, place: place) }
+    func slot(_ index: Int) -> Slot { Slot(wait: self, index: index) }
 }

@@ -11,14 +11,14 @@ final class BacklogHeads {
         let timestamp: Int64?
     }
 
-    private struct Place: Hashable {
+    private struct Key: Hashable {
         let offset: Int64
         let readsCommitted: Bool
     }
 
     private let partition: Partition
     private let context: ShareContext
-    private var known: [Place: Head] = [:]
+    private var known: [Key: Head] = [:]
 
     init(of partition: Partition, _ context: ShareContext) {
         self.partition = partition
@@ -27,8 +27,8 @@ final class BacklogHeads {
 
     /// `nil` if the log cannot be read there now.
     func head(at offset: Int64, readsCommitted: Bool) async -> Head? {
-        let place = Place(offset: offset, readsCommitted: readsCommitted)
-        if let head = known[place] { return head }
+        let key = Key(offset: offset, readsCommitted: readsCommitted)
+        if let head = known[key] { return head }
         let excerpt = try? await context.read(
             partition,
             from: offset,
@@ -38,11 +38,11 @@ final class BacklogHeads {
         )
         guard let excerpt else { return nil }
         let first = excerpt.batches.first { $0.batch.recordCount > 0 }
-        known[place] = Head(
+        known[key] = Head(
             isJob: first?.offsets.contains(offset) == true,
             timestamp: first.flatMap { $0.batch.maxTimestamp < 0 ? nil : $0.batch.maxTimestamp }
         )
-        return known[place]
+        return known[key]
     }
 
     func keep(only offsets: Set<Int64>) { known = known.filter { offsets.contains($0.key.offset) } }

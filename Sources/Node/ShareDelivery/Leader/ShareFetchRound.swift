@@ -2,11 +2,11 @@ import NodeCore
 
 /// A partition of a request: its Raft group, and its place in the request's own list.
 package struct ShareTarget: Sendable {
-    package let place: Int
+    package let index: Int
     package let groupID: UInt64
 
-    package init(place: Int, groupID: UInt64) {
-        self.place = place
+    package init(index: Int, groupID: UInt64) {
+        self.index = index
         self.groupID = groupID
     }
 }
@@ -19,7 +19,7 @@ package struct ShareFetchRound: Sendable {
     /// Fired when another round may find something.
     let signal: Signal
     package internal(set) var limits: DeliveryLimits
-    package internal(set) var results: [(place: Int, result: Result<Delivery, ShareError>)] = []
+    package internal(set) var results: [(index: Int, result: Result<Delivery, ShareError>)] = []
     /// There are records, and a read or a check of the leadership is under way for them.
     package internal(set) var expectsRecords = false
 

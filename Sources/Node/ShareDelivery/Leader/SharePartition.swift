@@ -153,8 +153,8 @@ final class SharePartition: @unchecked Sendable {
     }
 
     func endWait(of signal: Signal) {
-        guard let place = fetches.firstIndex(where: { $0 === signal }) else { return }
-        fetches.remove(at: place)
+        guard let index = fetches.firstIndex(where: { $0 === signal }) else { return }
+        fetches.remove(at: index)
         proceed()
     }
 

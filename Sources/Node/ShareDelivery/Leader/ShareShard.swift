@@ -58,9 +58,9 @@ package actor ShareShard: LoopActor {
                 )
                 deliveries?[round.member.group, default: [:]][led.partition.topicID, default: 0] &+=
                     Int64(delivery.recordCount)
-                round.results.append((target.place, .success(delivery)))
+                round.results.append((target.index, .success(delivery)))
             } catch {
-                round.results.append((target.place, .failure(error)))
+                round.results.append((target.index, .failure(error)))
             }
         }
         return round
@@ -89,7 +89,7 @@ package actor ShareShard: LoopActor {
         _ wait: AcknowledgementWait
     ) {
         for (target, acknowledgements) in items {
-            let slot = wait.slot(target.place)
+            let slot = wait.slot(target.index)
             do throws(ShareError) {
                 try partition(ofGroup: target.groupID).activate(member.group)
                     .acknowledge(acknowledgements, by: member, slot)

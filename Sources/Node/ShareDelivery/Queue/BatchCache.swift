@@ -10,12 +10,12 @@ struct BatchCache {
     private var batches: [DataBatch] = []
     private(set) var byteCount = 0
 
-    func place(of offset: Int64) -> Int? {
-        let place = batches.firstPlace { $0.offsets.upperBound > offset }
-        return place < batches.count && batches[place].offsets.lowerBound <= offset ? place : nil
+    func index(of offset: Int64) -> Int? {
+        let index = batches.firstPosition { $0.offsets.upperBound > offset }
+        return index < batches.count && batches[index].offsets.lowerBound <= offset ? index : nil
     }
 
-    func offsets(at place: Int) -> Range<Int64> { batches[place].offsets }
+    func offsets(at index: Int) -> Range<Int64> { batches[index].offsets }
 
     /// Keeps the new batches regardless of the limit, and drops all earlier ones if it is exceeded.
     mutating func insert(_ new: [DataBatch], bufferBytes: Int, limit: Int) {
@@ -25,19 +25,19 @@ struct BatchCache {
         let new = isSparse ? new.map { $0.copied() } : new
         let added = new.reduce(0) { $0 + $1.byteCount }
         if byteCount + added > limit { self = BatchCache() }
-        let replaced = places(of: first.offsets.lowerBound..<last.offsets.upperBound)
+        let replaced = indices(of: first.offsets.lowerBound..<last.offsets.upperBound)
         byteCount += batches[replaced].reduce(added) { $0 - $1.byteCount }
         batches.replaceSubrange(replaced, with: new)
     }
 
     /// Drops the batches within `offsets` of which the window has no record left.
     mutating func removeSettled(in offsets: Range<Int64>, of window: RecordWindow) {
-        let places = places(of: offsets)
-        let kept = batches[places].filter { window.hasRecord(in: $0.offsets) }
-        guard kept.count < places.count else { return }
+        let indices = indices(of: offsets)
+        let kept = batches[indices].filter { window.hasRecord(in: $0.offsets) }
+        guard kept.count < indices.count else { return }
         byteCount += kept.reduce(0) { $0 + $1.byteCount }
-        byteCount -= batches[places].reduce(0) { $0 + $1.byteCount }
-        batches.replaceSubrange(places, with: kept)
+        byteCount -= batches[indices].reduce(0) { $0 + $1.byteCount }
+        batches.replaceSubrange(indices, with: kept)
         precondition(
             byteCount >= 0 && batches.isEmpty == (byteCount == 0),
             "\(batches.count) batches are counted as \(byteCount) bytes"
@@ -46,22 +46,23 @@ struct BatchCache {
 
     /// Returns the bytes to send for some records of a batch: the whole batch, unless it is cheap
     /// to send less.
-    mutating func bytes(at place: Int, for offsets: [Range<Int64>]) -> ByteSlice {
-        let batch = batches[place].batch
+    mutating func bytes(at index: Int, for offsets: [Range<Int64>]) -> ByteSlice {
+        let batch = batches[index].batch
         let count = offsets.reduce(0) { $0 + $1.length }
         guard 2 * count <= batch.recordCount else { return batch.bytes }
         let first = offsets[0].lowerBound
-        if batch.codec == 0, batches[place].index?.covered.contains(first) != true {
+        if batch.codec == 0, batches[index].index?.covered.contains(first) != true {
             let records = batch.bytes.dropFirst(RecordBatch.headerBytes)
-            byteCount -= batches[place].byteCount
-            batches[place].index = RecordIndex(batch, records: records, from: first, .init())
-            byteCount += batches[place].byteCount
+            byteCount -= batches[index].byteCount
+            batches[index].index = RecordIndex(batch, records: records, from: first, .init())
+            byteCount += batches[index].byteCount
         }
-        return batches[place].index?.thin(batch, to: offsets) ?? batch.bytes
+        return batches[index].index?.thin(batch, to: offsets) ?? batch.bytes
     }
 
-    private func places(of offsets: Range<Int64>) -> Range<Int> {
-        let first = batches.firstPlace { $0.offsets.upperBound > offsets.lowerBound }
-        return first..<batches[first...].firstPlace { $0.offsets.lowerBound >= offsets.upperBound }
+    private func indices(of offsets: Range<Int64>) -> Range<Int> {
+        let first = batches.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
+        return
+            first..<batches[first...].firstPosition { $0.offsets.lowerBound >= offsets.upperBound }
     }
 }

@@ -23,26 +23,26 @@ struct DeferredRanges {
     var byteCount: Int { spans.capacity * MemoryLayout<Span>.stride }
 
     func spans(in offsets: Range<Int64>) -> [Span] {
-        spans[places(of: offsets)].map {
+        spans[indices(of: offsets)].map {
             Span(offsets: $0.offsets.clamped(to: offsets), due: $0.due)
         }
     }
 
     /// The first offset from `offset` on that a span covers.
     func firstOffset(from offset: Int64) -> Int64? {
-        spans[places(of: offset..<Int64.max)].first.map { max(offset, $0.offsets.lowerBound) }
+        spans[indices(of: offset..<Int64.max)].first.map { max(offset, $0.offsets.lowerBound) }
     }
 
     /// No record is deferred from the result up to `offset`.
     func end(before offset: Int64) -> Int64 {
-        spans[places(of: 0..<offset)].last.map { min(offset, $0.offsets.upperBound) } ?? 0
+        spans[indices(of: 0..<offset)].last.map { min(offset, $0.offsets.upperBound) } ?? 0
     }
 
     /// Among the spans that begin below `bound`, returns the one due first and the due ones after
     /// it.
     func firstDue(at now: Int64, before bound: Int64) -> Range<Int64>? {
         guard earliestDue <= now,
-            let first = places(of: 0..<bound).min(by: { spans[$0].due < spans[$1].due }),
+            let first = indices(of: 0..<bound).min(by: { spans[$0].due < spans[$1].due }),
             let last = spans[first...].prefix(while: { $0.due <= now }).last
         else { return nil }
         return spans[first].offsets.lowerBound..<last.offsets.upperBound
@@ -58,9 +58,9 @@ struct DeferredRanges {
     /// `new` ascend, and may overlap the present ones.
     mutating func add(_ new: [Span]) {
         guard let first = new.first, let last = new.last else { return }
-        let places = places(of: first.offsets.lowerBound..<last.offsets.upperBound)
-        let all = (spans[places] + new).sorted { $0.offsets.lowerBound < $1.offsets.lowerBound }
-        spans.replaceSubrange(places, with: Self.joined(all, upTo: 0))
+        let indices = indices(of: first.offsets.lowerBound..<last.offsets.upperBound)
+        let all = (spans[indices] + new).sorted { $0.offsets.lowerBound < $1.offsets.lowerBound }
+        spans.replaceSubrange(indices, with: Self.joined(all, upTo: 0))
         earliestDue = new.reduce(earliestDue) { min($0, $1.due) }
         guard spans.count > Self.maxSpans else { return }
         // Any two neighbours are then wider than this together, which leaves half as many at most.
@@ -68,19 +68,19 @@ struct DeferredRanges {
     }
 
     mutating func remove(_ offsets: Range<Int64>) {
-        let places = places(of: offsets)
-        guard let first = spans[places].first, let last = spans[places].last else { return }
+        let indices = indices(of: offsets)
+        guard let first = spans[indices].first, let last = spans[indices].last else { return }
         let rest = [
             Span(offsets: first.offsets.clamped(to: .min..<offsets.lowerBound), due: first.due),
             Span(offsets: last.offsets.clamped(to: offsets.upperBound..<Int64.max), due: last.due),
         ]
-        spans.replaceSubrange(places, with: rest.filter { !$0.offsets.isEmpty })
+        spans.replaceSubrange(indices, with: rest.filter { !$0.offsets.isEmpty })
         earliestDue = spans.reduce(.max) { min($0, $1.due) }
         if spans.isEmpty { spans = [] }
     }
 
     mutating func markDue(_ offsets: Range<Int64>) {
-        for place in places(of: offsets) { (spans[place].due, earliestDue) = (.min, .min) }
+        for index in indices(of: offsets) { (spans[index].due, earliestDue) = (.min, .min) }
     }
 
     /// Joins the spans that overlap, and neighbours that are at most `width` long together.
@@ -103,10 +103,10 @@ struct DeferredRanges {
         return joined
     }
 
-    private func places(of offsets: Range<Int64>) -> Range<Int> {
-        let first = spans.firstPlace { $0.offsets.upperBound > offsets.lowerBound }
+    private func indices(of offsets: Range<Int64>) -> Range<Int> {
+        let first = spans.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
         guard !offsets.isEmpty else { return first..<first }
-        return first..<spans[first...].firstPlace { $0.offsets.lowerBound >= offsets.upperBound }
+        return first..<spans[first...].firstPosition { $0.offsets.lowerBound >= offsets.upperBound }
     }
 }
 

@@ -17,24 +17,24 @@ struct KeyChains {
 
     func length(of key: KeyHash) -> Int { count == 0 ? 0 : Int(slots[slot(of: key)].length) }
 
-    /// Makes `place` the end of the key's chain, and returns its previous end.
-    mutating func extend(_ key: KeyHash, to place: Int32) -> Int32 {
+    /// Makes `index` the end of the key's chain, and returns its previous end.
+    mutating func extend(_ key: KeyHash, to index: Int32) -> Int32 {
         if 2 * count >= slots.count { resize(to: 2 * slots.count) }
         let slot = slot(of: key)
         let chain = slots[slot]
         if chain.length == 0 { count += 1 }
-        slots[slot] = Chain(key: key, last: place, length: chain.length + 1)
+        slots[slot] = Chain(key: key, last: index, length: chain.length + 1)
         return chain.last
     }
 
-    /// Takes the record at `place` out of the key's chain, in which it follows `previous`.
+    /// Takes the record at `index` out of the key's chain, in which it follows `previous`.
     ///
     /// - Returns: Whether the chain has ended.
-    mutating func shorten(_ key: KeyHash, at place: Int32, after previous: Int32) -> Bool {
+    mutating func shorten(_ key: KeyHash, at index: Int32, after previous: Int32) -> Bool {
         var hole = slot(of: key)
-        precondition(slots[hole].length > 0, "the record at \(place) is in no chain")
+        precondition(slots[hole].length > 0, "the record at \(index) is in no chain")
         slots[hole].length -= 1
-        if slots[hole].last == place { slots[hole].last = previous }
+        if slots[hole].last == index { slots[hole].last = previous }
         guard slots[hole].length == 0 else { return false }
         count -= 1
         // No later chain may be cut off from its first slot by the hole.
@@ -52,10 +52,10 @@ struct KeyChains {
     }
 
     /// The window's records have moved to these places.
-    mutating func follow(_ places: [Int32]) {
+    mutating func follow(_ indices: [Int32]) {
         if 16 * count < slots.count { resize(to: slots.count / 4) }
         for slot in slots.indices where slots[slot].length > 0 {
-            slots[slot].last = places[Int(slots[slot].last)]
+            slots[slot].last = indices[Int(slots[slot].last)]
         }
     }
 

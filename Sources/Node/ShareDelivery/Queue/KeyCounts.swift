@@ -17,13 +17,13 @@ struct KeyCounts {
 
     /// At most 255.
     func count(of key: KeyHash) -> Int {
-        guard !shards.isEmpty, case let (shard, place, true) = find(key) else { return 0 }
-        return Int(shards[shard][place] & Self.maxCount)
+        guard !shards.isEmpty, case let (shard, index, true) = find(key) else { return 0 }
+        return Int(shards[shard][index] & Self.maxCount)
     }
 
     mutating func add(_ key: KeyHash) {
         if shards.isEmpty { shards = Array(repeating: [], count: 1 << Self.shardBits) }
-        let (shard, place, isPresent) = find(key)
+        let (shard, index, isPresent) = find(key)
         if !isPresent {
             let capacity = shards[shard].capacity
             // An array would double, and leave a third of the memory unused.
@@ -31,23 +31,23 @@ struct KeyCounts {
                 shards[shard].reserveCapacity(capacity + capacity / 8 + 4)
                 shardBytes += 4 * (shards[shard].capacity - capacity) + (capacity == 0 ? 32 : 0)
             }
-            shards[shard].insert(Self.fingerprint(of: key) | 1, at: place)
-        } else if shards[shard][place] & Self.maxCount < Self.maxCount {
-            shards[shard][place] += 1
+            shards[shard].insert(Self.fingerprint(of: key) | 1, at: index)
+        } else if shards[shard][index] & Self.maxCount < Self.maxCount {
+            shards[shard][index] += 1
         } else {
             excess[key.value >> 28, default: 0] += 1
         }
     }
 
     mutating func remove(_ key: KeyHash) {
-        guard !shards.isEmpty, case let (shard, place, true) = find(key) else { return }
-        let count = shards[shard][place] & Self.maxCount
+        guard !shards.isEmpty, case let (shard, index, true) = find(key) else { return }
+        let count = shards[shard][index] & Self.maxCount
         if count == Self.maxCount, let more = excess[key.value >> 28] {
             excess[key.value >> 28] = more > 1 ? more - 1 : nil
         } else if count > 1 {
-            shards[shard][place] -= 1
+            shards[shard][index] -= 1
         } else {
-            shards[shard].remove(at: place)
+            shards[shard].remove(at: index)
             let (capacity, left) = (shards[shard].capacity, shards[shard].count)
             guard capacity > 2 * left + 16 else { return }
             shards[shard] = shards[shard].map { $0 }
@@ -59,10 +59,10 @@ struct KeyCounts {
         UInt32(truncatingIfNeeded: key.value >> 20) & ~maxCount
     }
 
-    private func find(_ key: KeyHash) -> (shard: Int, place: Int, isPresent: Bool) {
+    private func find(_ key: KeyHash) -> (shard: Int, index: Int, isPresent: Bool) {
         let (shard, wanted) = (Int(key.value >> (64 - Self.shardBits)), Self.fingerprint(of: key))
         let entries = shards[shard]
-        let place = entries.firstPlace { $0 >= wanted }
-        return (shard, place, place < entries.count && entries[place] & ~Self.maxCount == wanted)
+        let index = entries.firstPosition { $0 >= wanted }
+        return (shard, index, index < entries.count && entries[index] & ~Self.maxCount == wanted)
     }
 }

@@ -82,7 +82,7 @@ struct LogExcerpt: Sendable {
     }
 
     func batches(in offsets: Range<Int64>) -> ArraySlice<DataBatch> {
-        let first = batches.firstPlace { $0.offsets.upperBound > offsets.lowerBound }
+        let first = batches.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
         return batches[first...].prefix { $0.offsets.lowerBound < offsets.upperBound }
     }
 
@@ -124,7 +124,7 @@ struct LogExcerpt: Sendable {
     ) -> [(offsets: Range<Int64>, isLost: Bool)] {
         var rest = compacted.clamped(to: gap)
         var parts = [(offsets: gap.lowerBound..<rest.lowerBound, isLost: false)]
-        let first = controlled.firstPlace { $0.upperBound > rest.lowerBound }
+        let first = controlled.firstPosition { $0.upperBound > rest.lowerBound }
         for offsets in controlled[first...].prefix(while: { $0.lowerBound < rest.upperBound }) {
             let own = offsets.clamped(to: rest)
             parts += [(rest.lowerBound..<own.lowerBound, true), (own, false)]
@@ -136,7 +136,7 @@ struct LogExcerpt: Sendable {
 
     /// Leaves out the batches from `end` on.
     mutating func end(at end: Int64) {
-        batches.removeSubrange(batches.firstPlace { $0.offsets.lowerBound >= end }...)
+        batches.removeSubrange(batches.firstPosition { $0.offsets.lowerBound >= end }...)
         offsets = offsets.clamped(to: .min..<end)
     }
 
@@ -147,12 +147,12 @@ struct LogExcerpt: Sendable {
     /// Reads the records of the batches that need it, on a worker; the excerpt may end earlier then.
     mutating func index(_ fields: RecordIndex.Fields, with decoder: RecordDecoder) {
         var (bytes, entries) = (0, 0)
-        for place in batches.indices where !fields.isEmpty || batches[place].isThinned {
-            let batch = batches[place].batch
+        for position in batches.indices where !fields.isEmpty || batches[position].isThinned {
+            let batch = batches[position].batch
             let index = (try? decoder.recordBytes(of: batch)).flatMap {
                 RecordIndex(batch, records: $0, from: offsets.lowerBound, fields)
             }
-            batches[place].index = index
+            batches[position].index = index
             // The cost of a bad batch is unknown, and counts as the maximum.
             bytes += index?.uncompressedBytes ?? Self.maxIndexedBytes
             entries += index?.entries.count ?? 0
@@ -161,7 +161,7 @@ struct LogExcerpt: Sendable {
             }
             let end = (index?.covered ?? batch.offsets).upperBound
             offsets = offsets.clamped(to: .min..<end)
-            batches.removeSubrange((place + 1)...)
+            batches.removeSubrange((position + 1)...)
             return
         }
     }

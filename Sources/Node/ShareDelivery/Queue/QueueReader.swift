@@ -122,7 +122,7 @@ struct QueueReader {
         var parts = deferred.spans(in: offsets)
         let unread = offsets.clamped(to: cursor..<Int64.max)
         if !unread.isEmpty { parts.append(.init(offsets: unread, due: .min)) }
-        var pass = Pass(place: window.places(of: offsets).lowerBound)
+        var pass = Pass(index: window.indices(of: offsets).lowerBound)
         var end = offsets.upperBound
         reading: for part in parts {
             pass.isDue = part.due <= input.now
@@ -147,7 +147,7 @@ struct QueueReader {
 
     private struct Pass {
         /// A position in the window; no record before it has the present offset.
-        var place: Int
+        var index: Int
         /// Whether the present part of the log is read for its own sake, and not only by a search.
         var isDue = true
         var recordCount = 0
@@ -181,9 +181,9 @@ struct QueueReader {
             if isNew {
                 guard mayAdvance(to: record.offset, window, input.limits) else { return false }
             } else {
-                pass.place = window.place(of: record.offset, from: pass.place)
-                if window.places.contains(pass.place), window[pass.place].offset == record.offset,
-                    !window[pass.place].isGone
+                pass.index = window.index(of: record.offset, from: pass.index)
+                if window.indices.contains(pass.index), window[pass.index].offset == record.offset,
+                    !window[pass.index].isGone
                 {
                     return true
                 }
@@ -368,11 +368,11 @@ struct QueueReader {
     /// Defers the newest waiting records, until at most `limit` are left or none can be.
     mutating func evict(from window: inout RecordWindow, downTo limit: Int) {
         var evicted: [(offset: Int64, due: Int64)] = []
-        for place in window.places.reversed() where window.waitingCount > limit {
-            let record = window[place]
+        for index in window.indices.reversed() where window.waitingCount > limit {
+            let record = window[index]
             guard record.isWaiting, record.isLastOfKey else { continue }
             var due = if case .delayed(let due) = record.phase { due } else { Int64(0) }
-            if window.remove(place) {
+            if window.remove(index) {
                 keys.endSearch(for: record.key)
             } else if record.key != .unordered {
                 keys.search(for: record.key, from: record.offset, isActive: false)

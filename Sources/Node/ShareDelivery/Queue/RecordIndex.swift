@@ -75,12 +75,12 @@ struct RecordIndex: Sendable {
     }
 
     private static func entry(
-        at place: Range<Int>,
+        at index: Range<Int>,
         in all: UnsafeRawBufferPointer,
         _ baseOffset: Int64,
         _ fields: Fields
     ) -> Entry? {
-        let bytes = UnsafeRawBufferPointer(rebasing: all[place])
+        let bytes = UnsafeRawBufferPointer(rebasing: all[index])
         var walker = RecordWalker(bytes)
         var due: Int64 = 0
         let record = try? walker.next { name, value in
@@ -95,7 +95,7 @@ struct RecordIndex: Sendable {
             offset: baseOffset + Int64(record.offsetDelta),
             due: due,
             key: key.map { KeyHash(UnsafeRawBufferPointer(rebasing: bytes[$0])) } ?? .unordered,
-            bytes: UInt32(place.lowerBound)..<UInt32(place.upperBound)
+            bytes: UInt32(index.lowerBound)..<UInt32(index.upperBound)
         )
     }
 
@@ -110,8 +110,8 @@ struct RecordIndex: Sendable {
     }
 
     func entries(in offsets: Range<Int64>) -> ArraySlice<Entry> {
-        let first = entries.firstPlace { $0.offset >= offsets.lowerBound }
-        return entries[first..<entries[first...].firstPlace { $0.offset >= offsets.upperBound }]
+        let first = entries.firstPosition { $0.offset >= offsets.lowerBound }
+        return entries[first..<entries[first...].firstPosition { $0.offset >= offsets.upperBound }]
     }
 
     /// The batch with only the records at `offsets`, uncompressed; `nil` unless that is shorter.

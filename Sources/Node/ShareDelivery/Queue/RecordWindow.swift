@@ -36,15 +36,15 @@ struct RecordWindow {
         fileprivate(set) var deliveries: Int16
         /// How many records its last delivery had; 0 if that is not known.
         fileprivate(set) var lastDeliverySize: Int16 = 0
-        /// The places of its neighbours in its key's chain, or `noPlace`.
-        fileprivate var previous = noPlace
-        fileprivate var next = noPlace
+        /// The places of its neighbours in its key's chain, or `noIndex`.
+        fileprivate var previous = noIndex
+        fileprivate var next = noIndex
 
         var isGone: Bool { if case .gone = phase { true } else { false } }
-        var isLastOfKey: Bool { next == noPlace }
+        var isLastOfKey: Bool { next == noIndex }
 
         var isDeliverable: Bool {
-            if case .available = phase { previous == noPlace } else { false }
+            if case .available = phase { previous == noIndex } else { false }
         }
 
         /// No member holds the record, and no update of it is in flight.
@@ -61,7 +61,7 @@ struct RecordWindow {
 
     /// With its entry in the table of keys, and the array's spare capacity.
     static let bytesPerRecord = 2 * MemoryLayout<Record>.stride
-    private static let noPlace: Int32 = -1
+    private static let noIndex: Int32 = -1
 
     private var records: [Record] = []
     /// The length of the sorted prefix; later records were appended out of order.
@@ -77,27 +77,27 @@ struct RecordWindow {
     private(set) var waitingCount = 0
 
     /// Places stay valid until ``tidy()``.
-    subscript(place: Int) -> Record { records[place] }
+    subscript(index: Int) -> Record { records[index] }
 
-    var places: Range<Int> { 0..<sortedCount }
+    var indices: Range<Int> { 0..<sortedCount }
 
-    func places(of offsets: Range<Int64>) -> Range<Int> {
-        let first = records[..<sortedCount].firstPlace { $0.offset >= offsets.lowerBound }
-        return first..<place(of: offsets.upperBound, from: first)
+    func indices(of offsets: Range<Int64>) -> Range<Int> {
+        let first = records[..<sortedCount].firstPosition { $0.offset >= offsets.lowerBound }
+        return first..<index(of: offsets.upperBound, from: first)
     }
 
     /// The places of each of some ascending ranges.
-    func places(of ranges: some Sequence<Range<Int64>>) -> [Range<Int>] {
+    func indices(of ranges: some Sequence<Range<Int64>>) -> [Range<Int>] {
         var end = 0
         return ranges.map {
-            let first = place(of: $0.lowerBound, from: end)
-            end = place(of: $0.upperBound, from: first)
+            let first = index(of: $0.lowerBound, from: end)
+            end = index(of: $0.upperBound, from: first)
             return first..<end
         }
     }
 
     /// The first place from `first` on with at least that offset; quick if it is near.
-    func place(of offset: Int64, from first: Int) -> Int {
+    func index(of offset: Int64, from first: Int) -> Int {
         var (low, step) = (first, 1)
         while low + step < sortedCount, records[low + step].offset < offset {
             low += step
@@ -112,15 +112,15 @@ struct RecordWindow {
     }
 
     func hasRecord(in offsets: Range<Int64>) -> Bool {
-        places(of: offsets).contains { !records[$0].isGone }
+        indices(of: offsets).contains { !records[$0].isGone }
     }
 
     /// The parts of `offsets` at which the window has no record.
     func gaps(in offsets: Range<Int64>) -> [Range<Int64>] {
         var (gaps, start) = ([Range<Int64>](), offsets.lowerBound)
-        for place in places(of: offsets) where !records[place].isGone {
-            if start < records[place].offset { gaps.append(start..<records[place].offset) }
-            start = records[place].offset + 1
+        for index in indices(of: offsets) where !records[index].isGone {
+            if start < records[index].offset { gaps.append(start..<records[index].offset) }
+            start = records[index].offset + 1
         }
         if start < offsets.upperBound { gaps.append(start..<offsets.upperBound) }
         return gaps
@@ -128,7 +128,7 @@ struct RecordWindow {
 
     /// The records below `offset` that are locked, or whose update is not committed yet.
     func inFlightCount(before offset: Int64) -> Int {
-        places(of: 0..<offset).count {
+        indices(of: 0..<offset).count {
             switch records[$0].phase {
             case .locked, .committing: true
             case .available, .delayed, .archiving, .gone: false
@@ -141,63 +141,63 @@ struct RecordWindow {
     /// The place of the oldest deliverable record.
     mutating func firstDeliverable() -> Int? {
         guard deliverableCount > 0 else { return nil }
-        let start = records.firstPlace { $0.offset >= deliverableFrom }
-        guard let place = firstDeliverable(from: start) else {
+        let start = records.firstPosition { $0.offset >= deliverableFrom }
+        guard let index = firstDeliverable(from: start) else {
             preconditionFailure("\(deliverableCount) deliverable, none from \(deliverableFrom) on")
         }
-        deliverableFrom = records[place].offset
-        return place
+        deliverableFrom = records[index].offset
+        return index
     }
 
-    func firstDeliverable(from place: Int) -> Int? {
+    func firstDeliverable(from index: Int) -> Int? {
         guard deliverableCount > 0 else { return nil }
-        return records[place...].firstIndex { $0.isDeliverable }
+        return records[index...].firstIndex { $0.isDeliverable }
     }
 
     /// Adds a record after all others of its key; the offsets of one read ascend.
     mutating func append(offset: Int64, key: KeyHash, deliveries: Int16, _ phase: Phase) {
         var record = Record(offset: offset, key: key, phase: phase, deliveries: deliveries)
-        let place = Int32(records.count)
+        let index = Int32(records.count)
         if key != .unordered {
-            record.previous = chains.extend(key, to: place)
-            if record.previous != Self.noPlace { records[Int(record.previous)].next = place }
+            record.previous = chains.extend(key, to: index)
+            if record.previous != Self.noIndex { records[Int(record.previous)].next = index }
         }
         if sortedCount == records.count, offset > records.last?.offset ?? .min { sortedCount += 1 }
         records.append(record)
         tally(record, 1)
     }
 
-    mutating func lock(_ place: Int, for owner: UInt32, until deadline: Int64) {
-        precondition(records[place].isDeliverable, "\(records[place]) is locked for \(owner)")
-        change(place) {
+    mutating func lock(_ index: Int, for owner: UInt32, until deadline: Int64) {
+        precondition(records[index].isDeliverable, "\(records[index]) is locked for \(owner)")
+        change(index) {
             $0.phase = .locked(owner: owner, until: deadline)
             if $0.deliveries < .max { $0.deliveries += 1 }
         }
     }
 
     /// Notes that some records were part of a delivery of `size` records.
-    mutating func setDeliverySize(_ size: Int, of places: Range<Int>) {
-        for place in places { records[place].lastDeliverySize = Int16(clamping: size) }
+    mutating func setDeliverySize(_ size: Int, of indices: Range<Int>) {
+        for index in indices { records[index].lastDeliverySize = Int16(clamping: size) }
     }
 
-    mutating func set(_ place: Int, to phase: Phase) {
-        if case .gone = phase { preconditionFailure("\(records[place]) goes within its chain") }
-        change(place) { $0.phase = phase }
+    mutating func set(_ index: Int, to phase: Phase) {
+        if case .gone = phase { preconditionFailure("\(records[index]) goes within its chain") }
+        change(index) { $0.phase = phase }
     }
 
     /// Takes a record out, which may make the next one of its key deliverable.
     ///
     /// - Returns: Whether it was the only record of a key.
     @discardableResult
-    mutating func remove(_ place: Int) -> Bool {
-        let record = records[place]
-        change(place) { $0.phase = .gone }
+    mutating func remove(_ index: Int) -> Bool {
+        let record = records[index]
+        change(index) { $0.phase = .gone }
         guard record.key != .unordered else { return false }
-        if record.previous != Self.noPlace { records[Int(record.previous)].next = record.next }
-        if record.next != Self.noPlace {
+        if record.previous != Self.noIndex { records[Int(record.previous)].next = record.next }
+        if record.next != Self.noIndex {
             change(Int(record.next)) { $0.previous = record.previous }
         }
-        return chains.shorten(record.key, at: Int32(place), after: record.previous)
+        return chains.shorten(record.key, at: Int32(index), after: record.previous)
     }
 
     /// Ends the delays that are over, and returns the places of the expired locks.
@@ -205,10 +205,10 @@ struct RecordWindow {
         guard now.wall >= earliest.wall || now.monotonic > earliest.monotonic else { return [] }
         earliest = ClockReading(wall: .max, monotonic: .max)
         var expired: [Int] = []
-        for place in places {
-            switch records[place].phase {
-            case .delayed(let due): set(place, to: Phase(due: due, now: now.wall))
-            case .locked(_, let deadline) where deadline < now.monotonic: expired.append(place)
+        for index in indices {
+            switch records[index].phase {
+            case .delayed(let due): set(index, to: Phase(due: due, now: now.wall))
+            case .locked(_, let deadline) where deadline < now.monotonic: expired.append(index)
             case .locked(_, let deadline): earliest.monotonic = min(earliest.monotonic, deadline)
             case .available, .committing, .archiving, .gone: break
             }
@@ -221,38 +221,38 @@ struct RecordWindow {
         guard sortedCount < records.count || count < records.count - count else { return }
         var kept: [Record] = []
         kept.reserveCapacity(count)
-        var moved = [Int32](repeating: Self.noPlace, count: records.count)
+        var moved = [Int32](repeating: Self.noIndex, count: records.count)
         var (left, right) = (0, sortedCount)
         while left < sortedCount || right < records.count {
             let takesLeft =
                 right == records.count
                 || left < sortedCount && records[left].offset <= records[right].offset
-            let place = takesLeft ? left : right
+            let index = takesLeft ? left : right
             if takesLeft { left += 1 } else { right += 1 }
-            guard !records[place].isGone else { continue }
+            guard !records[index].isGone else { continue }
             let before = kept.last?.offset ?? .min
-            precondition(records[place].offset > before, "\(records[place]) follows \(before)")
-            moved[place] = Int32(kept.count)
-            kept.append(records[place])
+            precondition(records[index].offset > before, "\(records[index]) follows \(before)")
+            moved[index] = Int32(kept.count)
+            kept.append(records[index])
         }
         precondition(kept.count == count, "\(kept.count) records are counted as \(count)")
         (records, sortedCount) = (kept, count)
         kept = []
         chains.follow(moved)
         guard chains.count > 0 else { return }
-        func move(_ place: inout Int32) { if place != Self.noPlace { place = moved[Int(place)] } }
-        for place in records.indices {
-            move(&records[place].previous)
-            move(&records[place].next)
+        func move(_ index: inout Int32) { if index != Self.noIndex { index = moved[Int(index)] } }
+        for index in records.indices {
+            move(&records[index].previous)
+            move(&records[index].next)
         }
     }
 
     @inline(__always)
-    private mutating func change(_ place: Int, _ body: (inout Record) -> Void) {
-        precondition(!records[place].isGone, "\(records[place]) changes again")
-        tally(records[place], -1)
-        body(&records[place])
-        tally(records[place], 1)
+    private mutating func change(_ index: Int, _ body: (inout Record) -> Void) {
+        precondition(!records[index].isGone, "\(records[index]) changes again")
+        tally(records[index], -1)
+        body(&records[index])
+        tally(records[index], 1)
         precondition(
             min(deliverableCount, lockedCount, waitingCount) >= 0
                 && deliverableCount + lockedCount + waitingCount <= count,
@@ -270,7 +270,7 @@ struct RecordWindow {
         case .delayed(let due):
             waitingCount += step
             if step > 0 { earliest.wall = min(earliest.wall, due) }
-        case .available where record.previous == Self.noPlace:
+        case .available where record.previous == Self.noIndex:
             deliverableCount += step
             if step > 0 { deliverableFrom = min(deliverableFrom, record.offset) }
         case .available: waitingCount += step

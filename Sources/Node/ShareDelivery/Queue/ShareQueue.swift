@@ -69,7 +69,7 @@ struct ShareQueue {
     /// The offset of the oldest deliverable record, if its batch must be read again.
     private mutating func offsetToReread() -> Int64? {
         guard let first = window.firstDeliverable() else { return nil }
-        return cache.place(of: window[first].offset) == nil ? window[first].offset : nil
+        return cache.index(of: window[first].offset) == nil ? window[first].offset : nil
     }
 
     /// The offsets to read, below the log's `end`; `nil` if no read would help.
@@ -97,11 +97,11 @@ struct ShareQueue {
         followClock(now)
         let compacted = min(progress.compactedBefore, compactedEnd)..<compactedEnd
         // Compaction may have removed records since they were first read.
-        for place in window.places(of: excerpt.offsets) where window[place].isIdle {
-            let offset = window[place].offset
+        for index in window.indices(of: excerpt.offsets) where window[index].isIdle {
+            let offset = window[index].offset
             if excerpt.batches(in: offset..<offset + 1).first?.hasRecord(at: offset) != true {
                 CoverageMark.shareRecordCompacted.hit()
-                propose(compacted.contains(offset) ? .expired : .skipped, for: place)
+                propose(compacted.contains(offset) ? .expired : .skipped, for: index)
             }
         }
         let input = QueueReader.Input(
@@ -133,9 +133,9 @@ struct ShareQueue {
         guard start > logStart else { return }
         var lost = (logStart..<start).clamped(to: progress.start..<Int64.max)
         logStart = start
-        for place in window.places(of: 0..<start) where window[place].isIdle {
+        for index in window.indices(of: 0..<start) where window[index].isIdle {
             CoverageMark.shareRecordsExpired.hit()
-            propose(.expired, for: place)
+            propose(.expired, for: index)
         }
         // Dead letters are owed even without their records.
         let owed = progress.ranges.archiving(in: lost, limit: .max).map(\.offsets)
@@ -153,7 +153,7 @@ struct ShareQueue {
     mutating func withhold(before start: Int64, _ progress: ShareProgress) {
         guard start > visibleStart else { return }
         visibleStart = start
-        for place in window.places(of: 0..<start) where window[place].isIdle { remove(place) }
+        for index in window.indices(of: 0..<start) where window[index].isIdle { remove(index) }
         window.tidy()
         reader.pass(to: start, progress, ordersByKey: configuration.ordersByKey)
     }
@@ -162,8 +162,8 @@ struct ShareQueue {
     mutating func archiveOverdue(before offset: Int64) {
         guard offset != reader.overdueBefore else { return }
         reader.setOverdue(before: offset)
-        for place in window.places(of: 0..<offset) where window[place].isIdle {
-            propose(.archiving(deliveries: window[place].deliveries, .expired), for: place)
+        for index in window.indices(of: 0..<offset) where window[index].isIdle {
+            propose(.archiving(deliveries: window[index].deliveries, .expired), for: index)
         }
     }
 
@@ -195,10 +195,10 @@ struct ShareQueue {
                 size - delivery.recordCount,
                 limits.isStrict ? limits.records : .max
             )
-            guard most > 0, let batch = cache.place(of: window[first].offset) else { break }
-            let places = first..<window.place(of: cache.offsets(at: batch).upperBound, from: first)
-            next = places.upperBound
-            let chosen = runs(in: places, atMost: most) {
+            guard most > 0, let batch = cache.index(of: window[first].offset) else { break }
+            let indices = first..<window.index(of: cache.offsets(at: batch).upperBound, from: first)
+            next = indices.upperBound
+            let chosen = runs(in: indices, atMost: most) {
                 window[$0].isDeliverable && groupSize(at: $0, limits) == size
             }
             guard !chosen.isEmpty else { continue }
@@ -209,9 +209,9 @@ struct ShareQueue {
             guard bytes.count <= limits.bytes || limits.isUntouched else { break }
             let before = delivery.recordCount
             for run in chosen {
-                for place in run {
-                    window.lock(place, for: owner, until: deadline)
-                    delivery.add(window[place])
+                for index in run {
+                    window.lock(index, for: owner, until: deadline)
+                    delivery.add(window[index])
                 }
             }
             delivery.batches.append(bytes)
@@ -223,22 +223,25 @@ struct ShareQueue {
         return delivery
     }
 
-    private func groupSize(at place: Int, _ limits: DeliveryLimits) -> Int {
-        limits.groupSize(of: window[place], limit: configuration.deliveryLimit)
+    private func groupSize(at index: Int, _ limits: DeliveryLimits) -> Int {
+        limits.groupSize(of: window[index], limit: configuration.deliveryLimit)
     }
 
     /// The first places that are chosen, as runs of adjacent ones.
-    private func runs(in places: Range<Int>, atMost: Int, _ isChosen: (Int) -> Bool) -> [Range<Int>]
-    {
+    private func runs(
+        in indices: Range<Int>,
+        atMost: Int,
+        _ isChosen: (Int) -> Bool
+    ) -> [Range<Int>] {
         var runs: [Range<Int>] = []
         var left = atMost
-        for place in places where isChosen(place) {
-            if let last = runs.last, last.upperBound == place,
-                window[place].offset == window[place - 1].offset + 1
+        for index in indices where isChosen(index) {
+            if let last = runs.last, last.upperBound == index,
+                window[index].offset == window[index - 1].offset + 1
             {
-                runs[runs.count - 1] = last.lowerBound..<place + 1
+                runs[runs.count - 1] = last.lowerBound..<index + 1
             } else {
-                runs.append(place..<place + 1)
+                runs.append(index..<index + 1)
             }
             left -= 1
             if left == 0 { break }
@@ -254,9 +257,9 @@ struct ShareQueue {
         by owner: UInt32,
         now: ClockReading
     ) throws(ShareError) {
-        let found = window.places(of: acknowledgements.lazy.map(\.offsets))
-        for (acknowledgement, places) in zip(acknowledgements, found) {
-            let held = places.count { isLocked($0, by: owner) }
+        let found = window.indices(of: acknowledgements.lazy.map(\.offsets))
+        for (acknowledgement, indices) in zip(acknowledgements, found) {
+            let held = indices.count { isLocked($0, by: owner) }
             guard acknowledgement.kind == .gap || Int64(held) == acknowledgement.offsets.length
             else { throw .notAcquired }
             guard acknowledgement.kind == .renew else { continue }
@@ -265,17 +268,17 @@ struct ShareQueue {
             }
             guard acknowledgement.offsets.lowerBound >= reader.overdueBefore else { throw .overdue }
         }
-        for (acknowledgement, places) in zip(acknowledgements, found) {
-            for place in places where isLocked(place, by: owner) {
+        for (acknowledgement, indices) in zip(acknowledgements, found) {
+            for index in indices where isLocked(index, by: owner) {
                 switch acknowledgement.kind {
-                case .gap: propose(.skipped, for: place)
-                case .accept: propose(.accepted, for: place)
-                case .release: release(place, backingOffFrom: now.wall)
+                case .gap: propose(.skipped, for: index)
+                case .accept: propose(.accepted, for: index)
+                case .release: release(index, backingOffFrom: now.wall)
                 case .reject:
-                    propose(.archiving(deliveries: window[place].deliveries, .rejected), for: place)
+                    propose(.archiving(deliveries: window[index].deliveries, .rejected), for: index)
                 case .renew:
                     let deadline = now.monotonic + configuration.lockDurationMs
-                    window.set(place, to: .locked(owner: owner, until: deadline))
+                    window.set(index, to: .locked(owner: owner, until: deadline))
                 }
             }
         }
@@ -284,8 +287,8 @@ struct ShareQueue {
     /// The member's session has ended: others get its records without a back-off.
     mutating func releaseAll(of owner: UInt32) {
         guard window.lockedCount > 0 else { return }
-        for place in window.places where isLocked(place, by: owner) {
-            release(place, backingOffFrom: nil)
+        for index in window.indices where isLocked(index, by: owner) {
+            release(index, backingOffFrom: nil)
         }
     }
 
@@ -304,9 +307,9 @@ struct ShareQueue {
     /// Ends the locks and delays whose time is over.
     mutating func advance(to now: ClockReading) {
         followClock(now)
-        for place in window.advance(to: now) {
+        for index in window.advance(to: now) {
             CoverageMark.shareLockExpired.hit()
-            release(place, backingOffFrom: now.wall)
+            release(index, backingOffFrom: now.wall)
         }
     }
 
@@ -328,13 +331,13 @@ struct ShareQueue {
         isReviewDue = window.waitingCount > 0
     }
 
-    private mutating func release(_ place: Int, backingOffFrom now: Int64?) {
-        let deliveries = window[place].deliveries
+    private mutating func release(_ index: Int, backingOffFrom now: Int64?) {
+        let deliveries = window[index].deliveries
         guard deliveries < configuration.deliveryLimit else {
-            return propose(.archiving(deliveries: deliveries, .exhausted), for: place)
+            return propose(.archiving(deliveries: deliveries, .exhausted), for: index)
         }
         let due = now.map { rules.endOfBackoff(after: deliveries, now: $0) } ?? 0
-        propose(.released(deliveries: deliveries, due: due), for: place)
+        propose(.released(deliveries: deliveries, due: due), for: index)
     }
 
     // MARK: Updates
@@ -345,15 +348,15 @@ struct ShareQueue {
     /// Takes in committed updates: its own, and those that settle dead letters.
     mutating func committed(_ updates: [ShareUpdate], now: ClockReading) {
         guard let first = updates.first, let last = updates.last else { return }
-        for (update, places) in zip(updates, window.places(of: updates.lazy.map(\.offsets))) {
-            for place in places where !window[place].isGone {
+        for (update, indices) in zip(updates, window.indices(of: updates.lazy.map(\.offsets))) {
+            for index in indices where !window[index].isGone {
                 switch update.outcome {
-                case .released(_, let due): released(place, until: due, now: now.wall)
+                case .released(_, let due): released(index, until: due, now: now.wall)
                 // Below feature level 4 the window bounds the committed ranges.
-                case .archiving where window[place].key != .unordered || !limits.defers:
-                    window.set(place, to: .archiving)
+                case .archiving where window[index].key != .unordered || !limits.defers:
+                    window.set(index, to: .archiving)
                 case .archiving, .accepted, .skipped, .expired, .discarded, .deadLettered:
-                    remove(place)
+                    remove(index)
                 }
             }
         }
@@ -363,34 +366,34 @@ struct ShareQueue {
         followClock(now)
     }
 
-    private mutating func released(_ place: Int, until due: Int64, now: Int64) {
-        let (offset, deliveries) = (window[place].offset, window[place].deliveries)
+    private mutating func released(_ index: Int, until due: Int64, now: Int64) {
+        let (offset, deliveries) = (window[index].offset, window[index].deliveries)
         if offset < logStart {
-            propose(.expired, for: place)
+            propose(.expired, for: index)
         } else if offset < visibleStart {
-            remove(place)
+            remove(index)
         } else if offset < reader.overdueBefore {
-            propose(.archiving(deliveries: deliveries, .expired), for: place)
+            propose(.archiving(deliveries: deliveries, .expired), for: index)
         } else if deliveries > 0,
             let due = rules.wait(deliveries: deliveries, committed: due, now: now).corrected
         {
-            propose(.released(deliveries: deliveries, due: due), for: place)
+            propose(.released(deliveries: deliveries, due: due), for: index)
         } else {
-            window.set(place, to: .init(due: due, now: now))
+            window.set(index, to: .init(due: due, now: now))
         }
     }
 
-    private mutating func remove(_ place: Int) {
-        if window.remove(place) { reader.keyEnded(window[place].key) }
+    private mutating func remove(_ index: Int) {
+        if window.remove(index) { reader.keyEnded(window[index].key) }
     }
 
-    private mutating func propose(_ outcome: ShareUpdate.Outcome, for place: Int) {
-        window.set(place, to: .committing)
-        updates.add(window[place].offset..<window[place].offset + 1, outcome)
+    private mutating func propose(_ outcome: ShareUpdate.Outcome, for index: Int) {
+        window.set(index, to: .committing)
+        updates.add(window[index].offset..<window[index].offset + 1, outcome)
     }
 
-    private func isLocked(_ place: Int, by owner: UInt32) -> Bool {
-        if case .locked(owner, _) = window[place].phase { true } else { false }
+    private func isLocked(_ index: Int, by owner: UInt32) -> Bool {
+        if case .locked(owner, _) = window[index].phase { true } else { false }
     }
 }
 

@@ -32,10 +32,10 @@ struct WaitingRecords {
 
     /// A span that is due counts as ready until it is read again.
     func count(before end: Int64) -> Int64 {
-        let later = window.places(of: end..<Int64.max).count { window[$0].isWaiting }
+        let later = window.indices(of: end..<Int64.max).count { window[$0].isWaiting }
         return deferred.waitingOffsets(at: now).reduce(Int64(window.waitingCount - later)) {
             let offsets = $1.clamped(to: 0..<end)
-            let inWindow = window.places(of: offsets).count {
+            let inWindow = window.indices(of: offsets).count {
                 !window[$0].isGone && window[$0].phase != .archiving
             }
             return $0 + max(0, progress.releasedCount(in: offsets) - Int64(inWindow))
@@ -44,7 +44,7 @@ struct WaitingRecords {
 
     /// No record waits from `offset` up to the result.
     func firstOffset(from offset: Int64) -> Int64? {
-        let inWindow = window.places(of: offset..<Int64.max).first { window[$0].isWaiting }
+        let inWindow = window.indices(of: offset..<Int64.max).first { window[$0].isWaiting }
         let inSpan = deferred.firstOffset(from: offset).map(progress.firstUnsettled)
         return [inWindow.map { window[$0].offset }, inSpan].compactMap { $0 }.min()
     }
@@ -78,8 +78,8 @@ struct WaitingRecords {
 
     private func isWaiting(_ offset: Int64, due: Int64) -> Bool {
         let offsets = offset..<offset + 1
-        if let place = window.places(of: offsets).first(where: { !window[$0].isGone }) {
-            return window[place].isWaiting
+        if let index = window.indices(of: offsets).first(where: { !window[$0].isGone }) {
+            return window[index].isWaiting
         }
         return deferred.spans(in: offsets).contains { max(due, $0.due) > now }
     }

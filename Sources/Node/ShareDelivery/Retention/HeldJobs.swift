@@ -182,8 +182,8 @@ struct HeldJobs {
         guard offset > offsets.lowerBound.rawValue, bytes <= Double(freeBytes) else { return }
         freeBytes -= Int(bytes)
         shortBefore = max(shortBefore, offset)
-        for place in groups.indices where groups[place].policy != .nothing {
-            groups[place].bound = max(groups[place].bound, shortBefore)
+        for index in groups.indices where groups[index].policy != .nothing {
+            groups[index].bound = max(groups[index].bound, shortBefore)
         }
     }
 

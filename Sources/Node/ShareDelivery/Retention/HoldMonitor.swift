@@ -126,8 +126,8 @@ final class HoldMonitor: @unchecked Sendable {
         let isShort = isFull || lacksSpace
         var freeBytes = space.free / 2
         if isShort { freeSpace(in: &all, space, freeBytes: &freeBytes) }
-        for place in all.indices {
-            all[place].yield(before: all[place].requestedBefore, freeBytes: &freeBytes)
+        for index in all.indices {
+            all[index].yield(before: all[index].requestedBefore, freeBytes: &freeBytes)
         }
         for held in all { stopArchiving(in: held) }
         let isLow = isShort || space.free < space.reserve
@@ -215,19 +215,19 @@ final class HoldMonitor: @unchecked Sendable {
             }
         }
         let sizes = all.map(\.byteCount)
-        for place in all.indices.sorted(by: { (sizes[$1], $0) < (sizes[$0], $1) })
-        where left > 0 && all[place].needsDisk {
-            let (hold, first) = (all[place].hold, all[place].offsets.lowerBound)
-            let end = all[place].end(freeing: left)
+        for index in all.indices.sorted(by: { (sizes[$1], $0) < (sizes[$0], $1) })
+        where left > 0 && all[index].needsDisk {
+            let (hold, first) = (all[index].hold, all[index].offsets.lowerBound)
+            let end = all[index].end(freeing: left)
             if hold.oldest?.offset != first.rawValue { hold.oldest = (first.rawValue, now) }
             if staysFull || now - (hold.oldest?.since ?? now) < Self.stallTimeout {
                 left -= hold.partition.log.estimatedBytes(of: first..<Offset(end))
             }
-            all[place].yield(before: end, freeBytes: &freeBytes)
-            if all[place].shortBefore == 0 {
-                all[place].yield(before: all[place].end(freeing: 1), freeBytes: &freeBytes)
+            all[index].yield(before: end, freeBytes: &freeBytes)
+            if all[index].shortBefore == 0 {
+                all[index].yield(before: all[index].end(freeing: 1), freeBytes: &freeBytes)
             }
-            if all[place].shortBefore > 0 { SpaceShortageCall.send(for: all[place], context) }
+            if all[index].shortBefore > 0 { SpaceShortageCall.send(for: all[index], context) }
             if staysFull { drop(in: hold, before: end) }
         }
     }

@@ -185,9 +185,9 @@ private struct BitString {
     }
 
     private var next: UInt64 {
-        let (place, used) = (position >> 6, position & 63)
-        guard place < words.count else { return 0 }
-        guard used > 0, place + 1 < words.count else { return words[place] &>> used }
-        return words[place] &>> used | words[place + 1] &<< (64 - used)
+        let (index, used) = (position >> 6, position & 63)
+        guard index < words.count else { return 0 }
+        guard used > 0, index + 1 < words.count else { return words[index] &>> used }
+        return words[index] &>> used | words[index + 1] &<< (64 - used)
     }
 }

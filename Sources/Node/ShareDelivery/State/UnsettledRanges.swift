@@ -31,11 +31,11 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
 
     /// The parts of the ranges within `offsets`, and then `last`.
     func overlapping(_ offsets: Range<Int64>, then last: ShareUpdate? = nil) -> Iterator {
-        Iterator(pages: pages[places(of: offsets)], offsets: offsets, last: last)
+        Iterator(pages: pages[indices(of: offsets)], offsets: offsets, last: last)
     }
 
     func records(in offsets: Range<Int64>) -> RecordCounts {
-        pages[places(of: offsets)].reduce(into: RecordCounts()) { counts, page in
+        pages[indices(of: offsets)].reduce(into: RecordCounts()) { counts, page in
             let isWhole = page.offsets.clamped(to: offsets) == page.offsets
             counts.add(isWhole ? page.records : RecordCounts(page.ranges, in: offsets))
         }
@@ -44,7 +44,7 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
     func archiving(in offsets: Range<Int64>, limit: Int) -> [ShareUpdate] {
         var found: [ShareUpdate] = []
         guard archivingCount > 0 else { return found }
-        for page in pages[places(of: offsets)] where page.records.archiving > 0 {
+        for page in pages[indices(of: offsets)] where page.records.archiving > 0 {
             for range in page.ranges where range.isArchiving && range.offsets.overlaps(offsets) {
                 guard found.count < limit else { return found }
                 found.append(ShareUpdate(range.offsets.clamped(to: offsets), range.outcome))
@@ -61,11 +61,11 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
     ) {
         guard let first = updates.first?.offsets, let last = updates.last?.offsets else { return }
         // With a neighbour on each side, which may be joined.
-        let touched = places(of: first.lowerBound..<last.upperBound)
-        let places = (touched.lowerBound - 1..<touched.upperBound + 1).clamped(to: pages.indices)
+        let touched = indices(of: first.lowerBound..<last.upperBound)
+        let indices = (touched.lowerBound - 1..<touched.upperBound + 1).clamped(to: pages.indices)
         var builder = Builder(besides: count)
-        for page in pages[places] {
-            let next = updates.firstPlace { $0.offsets.upperBound >= page.offsets.lowerBound }
+        for page in pages[indices] {
+            let next = updates.firstPosition { $0.offsets.upperBound >= page.offsets.lowerBound }
             if next < updates.count && updates[next].offsets.lowerBound <= page.offsets.upperBound
                 || added?.offsets.lowerBound == page.offsets.upperBound
             {
@@ -75,23 +75,23 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
             }
         }
         if let added { change(added, &builder) }
-        replace(places, with: builder.finish())
+        replace(indices, with: builder.finish())
     }
 
-    private mutating func replace(_ places: Range<Int>, with new: [RangePage]) {
+    private mutating func replace(_ indices: Range<Int>, with new: [RangePage]) {
         func tally(_ page: RangePage, _ sign: Int) {
             count += sign * page.count
             byteCount += sign * page.byteCount
             archivingCount += Int64(sign) * page.records.archiving
         }
-        for page in pages[places] { tally(page, -1) }
+        for page in pages[indices] { tally(page, -1) }
         for page in new { tally(page, 1) }
-        pages.replaceSubrange(places, with: new)
+        pages.replaceSubrange(indices, with: new)
     }
 
-    private func places(of offsets: Range<Int64>) -> Range<Int> {
-        let first = pages.firstPlace { $0.offsets.upperBound > offsets.lowerBound }
-        return first..<pages[first...].firstPlace { $0.offsets.lowerBound >= offsets.upperBound }
+    private func indices(of offsets: Range<Int64>) -> Range<Int> {
+        let first = pages.firstPosition { $0.offsets.upperBound > offsets.lowerBound }
+        return first..<pages[first...].firstPosition { $0.offsets.lowerBound >= offsets.upperBound }
     }
 
     /// Layout: pages u32, then each ``RangePage``.
@@ -118,8 +118,8 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
 
         package mutating func next() -> ShareUpdate? {
             while ranges.isEmpty, let all = pages.popFirst()?.ranges {
-                let rest = all[all.firstPlace { $0.offsets.upperBound > offsets.lowerBound }...]
-                ranges = rest[..<rest.firstPlace { $0.offsets.lowerBound >= offsets.upperBound }]
+                let rest = all[all.firstPosition { $0.offsets.upperBound > offsets.lowerBound }...]
+                ranges = rest[..<rest.firstPosition { $0.offsets.lowerBound >= offsets.upperBound }]
             }
             guard !offsets.isEmpty, let range = ranges.popFirst() else { return last.take() }
             return ShareUpdate(range.offsets.clamped(to: offsets), range.outcome)

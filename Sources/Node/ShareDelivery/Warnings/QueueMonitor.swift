@@ -22,7 +22,7 @@ final class QueueMonitor: Sendable {
         let expired: Int64?
     }
 
-    private struct Place: Hashable {
+    private struct Key: Hashable {
         let queue: Queue
         let raftGroup: UInt64
     }
@@ -36,7 +36,7 @@ final class QueueMonitor: Sendable {
         /// The inputs of `warnings`: the image's version, and whether each queue is a mirror's.
         var basis: (version: UInt64, queues: [Queue: Bool]) = (0, [:])
         var warnings: [QueueWarning] = []
-        var losses: [Place: Loss] = [:]
+        var losses: [Key: Loss] = [:]
     }
 
     private struct State {
@@ -82,16 +82,16 @@ final class QueueMonitor: Sendable {
 
     private static func losses(
         in readings: [Reading],
-        after known: [Place: Loss],
+        after known: [Key: Loss],
         now: Int64
-    ) -> [Place: Loss] {
-        var losses: [Place: Loss] = [:]
+    ) -> [Key: Loss] {
+        var losses: [Key: Loss] = [:]
         for reading in readings {
             guard let count = reading.expired else { continue }
-            let place = Place(queue: reading.queue, raftGroup: reading.raftGroup)
-            let last = known[place] ?? Loss(count: count, shownUntil: now + earlierLossShownFor)
+            let key = Key(queue: reading.queue, raftGroup: reading.raftGroup)
+            let last = known[key] ?? Loss(count: count, shownUntil: now + earlierLossShownFor)
             let until = count > last.count ? now + lossShownFor : last.shownUntil
-            losses[place] = Loss(count: count, shownUntil: until)
+            losses[key] = Loss(count: count, shownUntil: until)
         }
         return losses
     }
@@ -99,9 +99,9 @@ final class QueueMonitor: Sendable {
     /// - Returns: The warnings that were not listed before.
     private func publish(_ state: inout State, now: Int64) -> [QueueWarning] {
         var counts: [Queue: Int64] = [:]
-        for (place, loss) in state.byLoop.values.lazy.flatMap(\.losses)
+        for (entryKey, loss) in state.byLoop.values.lazy.flatMap(\.losses)
         where loss.count > 0 && now < loss.shownUntil {
-            counts[place.queue, default: 0] &+= loss.count
+            counts[entryKey.queue, default: 0] &+= loss.count
         }
         // A loss keeps its key while its count grows.
         var all: [String: QueueWarning] = [:]

@@ -127,16 +127,16 @@ struct PositionServer: NodeCallHandler {
                 SharePartitionID(topicID: $0.topicID, partition: $0.partition)
             }
             let summaries = await shares.describe(group: group, ids, on: cluster.loop)
-            for (place, summary) in summaries.enumerated() {
+            for (index, summary) in summaries.enumerated() {
                 guard summary.error == .none else {
-                    let name = "\(changes[place].topic)-\(changes[place].partition)"
+                    let name = "\(changes[index].topic)-\(changes[index].partition)"
                     let message = "the leader of \(name) does not respond; try again"
                     return .init(
                         partition: leader.partition,
                         failure: .init(summary.error, message)
                     )
                 }
-                changes[place].current = summary.startOffset < 0 ? nil : summary.startOffset
+                changes[index].current = summary.startOffset < 0 ? nil : summary.startOffset
             }
         }
         let undo = GroupUndo(changes: changes, missing: plan.missing)

@@ -40,9 +40,9 @@ actor MetadataWorker: LoopActor {
     ) async throws(ClientError) {
         tally = MetadataTally()
         let failure = await withTaskGroup(of: ClientError?.self) { group in
-            for place in clients.indices {
+            for index in clients.indices {
                 group.addTask(executorPreference: loop) {
-                    await self.drive(place, operation, until: deadline, limit: limit)
+                    await self.drive(index, operation, until: deadline, limit: limit)
                 }
             }
             var first: ClientError?
@@ -53,12 +53,12 @@ actor MetadataWorker: LoopActor {
     }
 
     private func drive(
-        _ place: Int,
+        _ index: Int,
         _ operation: MetadataClient.Operation,
         until deadline: Int64,
         limit: Int
     ) async -> ClientError? {
-        let client = clients[place]
+        let client = clients[index]
         var count = 0
         while count < limit {
             let departure = clock.monotonicNanoseconds

@@ -95,8 +95,8 @@ private struct InstantGroup {
         let size = RaftCoreRun.entryBytes
         let all = RaftPayload(copying: [UInt8](repeating: 7, count: count * size))
         guard let start = all.start else { return [] }
-        return (0..<count).map { place in
-            RaftPayload(owner: all.owner, start: start + place * size, count: size)
+        return (0..<count).map { index in
+            RaftPayload(owner: all.owner, start: start + index * size, count: size)
         }
     }
 

@@ -103,8 +103,8 @@ struct ShareRun {
         for first in stride(from: 0, to: missing, by: size * partitions) {
             try await producer.send(
                 (0..<min(size * partitions, missing - first)).map { index in
-                    let place = first / partitions + index % size
-                    let key = settings.keys.map { ByteSlice(String(place % $0)) }
+                    let position = first / partitions + index % size
+                    let key = settings.keys.map { ByteSlice(String(position % $0)) }
                     var message = TopicProducer.Message(key: key, value: value)
                     message.partition = Int32(index / size)
                     return message

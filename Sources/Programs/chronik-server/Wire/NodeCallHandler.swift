@@ -13,7 +13,7 @@ final class NodeCallHandler: RaftServiceHandler {
 
     init(_ node: ClusterNode) {
         self.node = node
-        replicas = HostedReplicas(node.managers) { [node] in node.place(of: $0) }
+        replicas = HostedReplicas(node.managers) { [node] in node.loopIndex(of: $0) }
     }
 
     func admit(_ caller: ReplicaID) async throws(RaftCallError) {
@@ -70,19 +70,19 @@ final class NodeCallHandler: RaftServiceHandler {
         to group: UInt64
     ) async throws(RaftCallError) -> ForwardWriteResponse {
         try checkCallersAreKnown()
-        let place = node.image.groups[group]
+        let partition = node.image.groups[group]
         let written: ClusterNode.Written
         do throws(MetadataError) {
             if group == 0 {
                 written = try await node.decide(payload)
-            } else if let place {
-                written = try await node.append(payload, to: place)
+            } else if let partition {
+                written = try await node.append(payload, to: partition)
             } else {
                 throw MetadataError(.unknownTopicOrPartition, "no partition has group \(group)")
             }
         } catch {
             let leader: ReplicaID? =
-                if let place { await node.group(of: place)?.leader } else { nil }
+                if let partition { await node.group(of: partition)?.leader } else { nil }
             throw RaftCallError(error, leader: leader)
         }
         var response = ForwardWriteResponse()

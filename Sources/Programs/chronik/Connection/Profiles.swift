@@ -29,10 +29,10 @@ struct Profiles {
             throw .usage("\(error)")
         }
         for entry in entries {
-            let place = "\(path):\(entry.line)"
+            let location = "\(path):\(entry.line)"
             guard let dot = entry.key.lastIndex(of: ".") else {
                 throw .usage(
-                    "\(place): \(entry.key) is outside a profile",
+                    "\(location): \(entry.key) is outside a profile",
                     remedy: "put it below a line such as [default]"
                 )
             }
@@ -43,7 +43,7 @@ struct Profiles {
             guard let key = ConnectionKey(rawValue: name) else {
                 let names = ConnectionKey.allCases.map(\.rawValue)
                 let suggestion = Spelling.suggestion(for: name, among: names)
-                throw .usage("\(place): unknown key \(name)\(suggestion)")
+                throw .usage("\(location): unknown key \(name)\(suggestion)")
             }
             let earlier = tables[profile]?[key].map { $0 + "," } ?? ""
             tables[profile, default: [:]][key] = earlier + entry.value

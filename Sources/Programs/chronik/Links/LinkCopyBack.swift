@@ -87,10 +87,10 @@ enum LinkCopyBack: Command {
     ) async throws -> [Difference]? {
         let name = SchemasTopic.name
         let key = ConfigValues.Key(resource: .topic, name: name, key: SchemasTopic.key)
-        guard let place = tails.firstIndex(where: { $0.id.topic == name }),
+        guard let index = tails.firstIndex(where: { $0.id.topic == name }),
             try await ConfigValues(client: source).read([key])[key]?.text == "true"
         else { return nil }
-        guard try await tails.remove(at: place).hasRegistrations() else { return [] }
+        guard try await tails.remove(at: index).hasRegistrations() else { return [] }
         let detail =
             "the source's registry lacks the changes of schemas since the promotion, and would give"
             + " their ids to other schemas"

@@ -28,17 +28,17 @@ struct TopicSelection {
         self.pattern = pattern
         self.indexes = indexes
         self.cluster = cluster
-        try await look()
+        try await reload()
     }
 
     /// Reloads the partitions every few seconds, and then returns true; a failure changes nothing.
     @discardableResult
     mutating func refresh() async -> Bool {
         guard cluster.loop.clock.monotonicNanoseconds >= nextRefresh else { return false }
-        return (try? await look()) != nil
+        return (try? await reload()) != nil
     }
 
-    private mutating func look() async throws {
+    private mutating func reload() async throws {
         nextRefresh = cluster.loop.clock.monotonicNanoseconds + Self.refreshInterval
         var found: [MetadataResponse.MetadataResponseTopic] = []
         if !names.isEmpty {

@@ -118,15 +118,15 @@ struct LogTail {
     private func forEachRun(in range: Range<LogIndex>, _ body: (ArraySlice<RaftEntry>) -> Void) {
         var index = range.lowerBound
         if index < pendingFirst {
-            var place = position(of: index)
-            while index < range.upperBound && place < chunks.count {
-                let chunk = chunks[place]
+            var slot = position(of: index)
+            while index < range.upperBound && slot < chunks.count {
+                let chunk = chunks[slot]
                 let upper = min(chunk.end, range.upperBound)
                 body(
                     chunk.entries[chunk.first.distance(to: index)..<chunk.first.distance(to: upper)]
                 )
                 index = upper
-                place += 1
+                slot += 1
             }
         }
         if index < range.upperBound {
@@ -159,10 +159,10 @@ struct LogTail {
         } else {
             pending = []
             while let last = chunks.last, last.first >= index { chunks.removeLast() }
-            let place = chunks.count - 1
-            let kept = chunks[place].first.distance(to: index)
-            if kept < chunks[place].entries.count {
-                chunks[place].entries = Array(chunks[place].entries[..<kept])
+            let slot = chunks.count - 1
+            let kept = chunks[slot].first.distance(to: index)
+            if kept < chunks[slot].entries.count {
+                chunks[slot].entries = Array(chunks[slot].entries[..<kept])
             }
             pendingFirst = index
         }
@@ -178,7 +178,7 @@ struct LogTail {
             chunks.removeOldest(head)
             head = 0
         } else {
-            for place in dropped..<head { chunks[place].entries = [] }
+            for slot in dropped..<head { chunks[slot].entries = [] }
         }
     }
 }

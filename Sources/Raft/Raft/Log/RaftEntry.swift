@@ -37,7 +37,7 @@ extension [RaftEntry] {
     @inlinable
     package var byteCount: Int {
         var bytes = 0
-        for place in indices { bytes += self[place].byteCount }
+        for slot in indices { bytes += self[slot].byteCount }
         return bytes
     }
 }

@@ -151,9 +151,9 @@ struct RaftLog {
     private mutating func truncate(from index: LogIndex) {
         tail.truncate(from: index)
         stable = min(stable, index - 1)
-        for place in inFlight.indices {
-            if let last = inFlight[place].lastEntry {
-                inFlight[place].lastEntry = min(last, index - 1)
+        for slot in inFlight.indices {
+            if let last = inFlight[slot].lastEntry {
+                inFlight[slot].lastEntry = min(last, index - 1)
             }
         }
     }
@@ -168,9 +168,9 @@ struct RaftLog {
     mutating func restore(_ snapshot: Snapshot) {
         let index = snapshot.metadata.index
         precondition(index > commit, "snapshot \(index) at or below commit \(commit)")
-        for place in inFlight.indices {
-            inFlight[place].lastEntry = nil
-            inFlight[place].snapshot = nil
+        for slot in inFlight.indices {
+            inFlight[slot].lastEntry = nil
+            inFlight[slot].snapshot = nil
         }
         tail = LogTail(startingAt: index + 1)
         lastTerm = snapshot.metadata.term

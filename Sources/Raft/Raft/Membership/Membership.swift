@@ -71,11 +71,11 @@ extension [ReplicaID] {
     }
 
     mutating func insertSorted(_ id: ReplicaID) {
-        let place = firstIndex { $0 >= id } ?? endIndex
-        if place == endIndex || self[place] != id { insert(id, at: place) }
+        let slot = firstIndex { $0 >= id } ?? endIndex
+        if slot == endIndex || self[slot] != id { insert(id, at: slot) }
     }
 
     mutating func removeSorted(_ id: ReplicaID) {
-        if let place = firstIndex(of: id) { remove(at: place) }
+        if let slot = firstIndex(of: id) { remove(at: slot) }
     }
 }

@@ -263,7 +263,7 @@ public struct RaftNode: ~Copyable {
         reset(to: term)
         role = .leader
         leader = id
-        if let own = progress.place(of: id) {
+        if let own = progress.slot(of: id) {
             progress[own].becomeReplicate()
             progress[own].isRecentlyActive = true
         }
@@ -294,9 +294,9 @@ public struct RaftNode: ~Copyable {
         owesAppends = false
         reads.reset()
         let next = log.lastIndex + 1
-        for place in progress.replicas.indices {
-            let match = progress[place].id == id ? log.stable : .zero
-            progress[place].reset(match: match, next: next)
+        for slot in progress.replicas.indices {
+            let match = progress[slot].id == id ? log.stable : .zero
+            progress[slot].reset(match: match, next: next)
         }
     }
 

@@ -212,8 +212,8 @@ extension RaftNode {
             becomeFollower(term: term, leader: nil)
             return
         }
-        for place in progress.replicas.indices where progress[place].id != id {
-            progress[place].quorumChecked()
+        for slot in progress.replicas.indices where progress[slot].id != id {
+            progress[slot].quorumChecked()
         }
     }
 }

@@ -69,10 +69,10 @@ extension RaftNode {
         }
         #endif
         if append.previousIndex == log.lastIndex { return 0 }
-        for place in append.entries.indices {
-            let entry = append.entries[place]
-            if entry.index > log.lastIndex { return place }
-            if try !matches(entry.index, entry.term) { return place }
+        for slot in append.entries.indices {
+            let entry = append.entries[slot]
+            if entry.index > log.lastIndex { return slot }
+            if try !matches(entry.index, entry.term) { return slot }
         }
         return nil
     }

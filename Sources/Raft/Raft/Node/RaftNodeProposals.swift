@@ -77,13 +77,13 @@ extension RaftNode {
     /// The method is `mutating` only to run in place. It is called per batch, and a copy of the
     /// node would retain and release each of its parts.
     public mutating func takesProposals(in term: Term) -> Bool {
-        self.term == term && role == .leader && transferee == nil && progress.place(of: id) != nil
+        self.term == term && role == .leader && transferee == nil && progress.slot(of: id) != nil
     }
 
     /// Throws unless this replica may append `bytes` now, and counts them as uncommitted.
     private mutating func admit(bytes: Int) throws(RaftProposalError) {
         guard role == .leader else { throw .notLeader(leader: leader) }
-        guard progress.place(of: id) != nil else { throw .removed }
+        guard progress.slot(of: id) != nil else { throw .removed }
         if let transferee { throw .transferInProgress(to: transferee) }
         // A proposal larger than the limit is admitted when nothing else is uncommitted.
         if bytes > 0 && uncommittedBytes > 0
@@ -156,7 +156,7 @@ extension RaftNode {
     }
 
     mutating func carryOutChanges(through index: LogIndex) {
-        while let (place, change) = handedChanges.first, place <= index {
+        while let (changeIndex, change) = handedChanges.first, changeIndex <= index {
             handedChanges.removeFirst()
             // Every replica ignores an invalid change in the same way.
             guard let next = try? membership.applying(change) else { continue }
@@ -178,8 +178,8 @@ extension RaftNode {
             broadcastAppends()
         } else {
             // Probe new replicas immediately.
-            for place in progress.replicas.indices where progress[place].id != id {
-                sendAppend(to: place, evenIfEmpty: false)
+            for slot in progress.replicas.indices where progress[slot].id != id {
+                sendAppend(to: slot, evenIfEmpty: false)
             }
         }
         if let transferee, !next.isVoter(transferee) { self.transferee = nil }
@@ -188,7 +188,7 @@ extension RaftNode {
     /// Leaves a joint configuration with `autoLeave`, once no other change is pending (4.3).
     mutating func leaveJointIfDue() {
         guard role == .leader, membership.autoLeave, log.applied >= pendingChangeIndex,
-            progress.place(of: id) != nil
+            progress.slot(of: id) != nil
         else { return }
         _ = append(RaftPayload.empty)
     }

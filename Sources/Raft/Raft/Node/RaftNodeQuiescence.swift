@@ -35,7 +35,7 @@ extension RaftNode {
         // The lack of messages during quiescence is no reason to step down.
         electionElapsed = 0
         heartbeatElapsed = 0
-        for place in progress.replicas.indices { progress[place].isRecentlyActive = true }
+        for slot in progress.replicas.indices { progress[slot].isRecentlyActive = true }
         reads.breakLease()
         broadcastHeartbeats()
     }

@@ -80,9 +80,9 @@ extension RaftNode {
         )
         guard !entries.isEmpty else { return [] }
         var bytes = 0
-        for place in entries.indices {
-            bytes += entries[place].payload.count
-            if entries[place].kind == .configuration { remember(entries[place]) }
+        for slot in entries.indices {
+            bytes += entries[slot].payload.count
+            if entries[slot].kind == .configuration { remember(entries[slot]) }
         }
         // Entries of earlier terms were never counted.
         uncommittedBytes = max(0, uncommittedBytes - bytes)
@@ -116,7 +116,7 @@ extension RaftNode {
     }
 
     private mutating func acknowledgeOwnEntries() {
-        guard let own = progress.place(of: id), progress[own].acknowledge(log.stable) else {
+        guard let own = progress.slot(of: id), progress[own].acknowledge(log.stable) else {
             return
         }
         if advanceCommit() { broadcastAppends() }
@@ -151,8 +151,8 @@ extension RaftNode {
     public mutating func onLogReadable() {
         log.waitsForReader = false
         guard role == .leader else { return }
-        for place in progress.replicas.indices where progress[place].id != id {
-            while sendAppend(to: place, evenIfEmpty: false) {}
+        for slot in progress.replicas.indices where progress[slot].id != id {
+            while sendAppend(to: slot, evenIfEmpty: false) {}
         }
     }
 }

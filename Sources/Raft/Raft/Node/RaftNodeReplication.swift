@@ -1,28 +1,28 @@
 extension RaftNode {
     mutating func stepLeader(_ message: Message) throws(RaftStepError) {
         guard role == .leader else { return }
-        guard message.from != id, let place = progress.place(of: message.from) else {
+        guard message.from != id, let slot = progress.slot(of: message.from) else {
             throw .unknownPeer(message.from)
         }
-        progress[place].isRecentlyActive = true
+        progress[slot].isRecentlyActive = true
         switch message.body {
         case .appendResponse(let response):
             guard response.index <= log.lastIndex else {
                 throw .malformed("acknowledges \(response.index), last is \(log.lastIndex)")
             }
             if let rejection = response.rejection {
-                handleRejection(place, rejected: response.index, hint: rejection)
+                handleRejection(slot, rejected: response.index, hint: rejection)
             } else {
-                advance(place, to: response.index)
+                advance(slot, to: response.index)
             }
         case .heartbeatResponse(let round):
-            takeHeartbeatResponse(place, round: round)
+            takeHeartbeatResponse(slot, round: round)
         case .lostEntries(let last):
             // Restart only while `match` covers the lost entries. Afterwards the leader is already
             // probing, and must not start over with every report.
-            guard progress[place].match > last else { break }
-            progress[place].restart(next: min(last, log.lastIndex) + 1)
-            sendAppend(to: place, evenIfEmpty: true)
+            guard progress[slot].match > last else { break }
+            progress[slot].restart(next: min(last, log.lastIndex) + 1)
+            sendAppend(to: slot, evenIfEmpty: true)
         default:
             break
         }
@@ -30,68 +30,68 @@ extension RaftNode {
 
     /// Handles a rejected append by probing for the index at which the logs match.
     private mutating func handleRejection(
-        _ place: Int,
+        _ slot: Int,
         rejected: LogIndex,
         hint: Message.Rejection
     ) {
         var index = hint.index
         if hint.term > .zero { (index, _) = log.lastIndex(upTo: hint.index, termAtMost: hint.term) }
-        guard progress[place].decrease(rejected: rejected, hint: index) else { return }
-        if progress[place].state == .replicate { progress[place].becomeProbe() }
-        sendAppend(to: place, evenIfEmpty: true)
+        guard progress[slot].decrease(rejected: rejected, hint: index) else { return }
+        if progress[slot].state == .replicate { progress[slot].becomeProbe() }
+        sendAppend(to: slot, evenIfEmpty: true)
     }
 
-    private mutating func advance(_ place: Int, to index: LogIndex) {
-        let isNews = progress[place].acknowledge(index)
-        guard isNews || (progress[place].match == index && progress[place].state == .probe) else {
+    private mutating func advance(_ slot: Int, to index: LogIndex) {
+        let isNews = progress[slot].acknowledge(index)
+        guard isNews || (progress[slot].match == index && progress[slot].state == .probe) else {
             return
         }
-        switch progress[place].state {
+        switch progress[slot].state {
         case .probe:
-            progress[place].becomeReplicate()
+            progress[slot].becomeReplicate()
         case .replicate:
-            progress[place].freeInflight(through: index)
+            progress[slot].freeInflight(through: index)
         case .snapshot(let pending):
             // The follower has reached the leader's log, so no snapshot report is needed.
-            if progress[place].match + 1 >= log.firstIndex {
-                progress[place].becomeReplicate()
-            } else if progress[place].match >= pending {
+            if progress[slot].match + 1 >= log.firstIndex {
+                progress[slot].becomeReplicate()
+            } else if progress[slot].match >= pending {
                 // The follower has the snapshot, but the log was compacted since, so it needs a
                 // newer one.
-                progress[place].becomeProbe()
+                progress[slot].becomeProbe()
             }
         }
         if advanceCommit() {
             broadcastAppends()
         } else if configuration.broadcastsCommit && !configuration.batchesAppends
-            && progress[place].canLearnCommit(log.commit)
+            && progress[slot].canLearnCommit(log.commit)
         {
-            sendAppend(to: place, evenIfEmpty: true)
+            sendAppend(to: slot, evenIfEmpty: true)
         }
         if configuration.batchesAppends {
             owesAppends = true
         } else {
-            while sendAppend(to: place, evenIfEmpty: false) {}
+            while sendAppend(to: slot, evenIfEmpty: false) {}
         }
-        finishTransfer(to: place)
+        finishTransfer(to: slot)
     }
 
-    private mutating func takeHeartbeatResponse(_ place: Int, round: UInt64) {
-        if progress[place].pendingSnapshot != nil,
-            tickCount - progress[place].snapshotTick >= UInt64(configuration.snapshotTicks)
+    private mutating func takeHeartbeatResponse(_ slot: Int, round: UInt64) {
+        if progress[slot].pendingSnapshot != nil,
+            tickCount - progress[slot].snapshotTick >= UInt64(configuration.snapshotTicks)
         {
             // Neither a response nor a report arrived, so the snapshot or its report was lost.
-            reportSnapshot(progress[place].id, success: false)
+            reportSnapshot(progress[slot].id, success: false)
         }
-        if progress[place].snapshotBlockedUntil <= tickCount {
-            progress[place].isFlowPaused = false
+        if progress[slot].snapshotBlockedUntil <= tickCount {
+            progress[slot].isFlowPaused = false
         }
         // In-flight appends may have been lost, which only another append can detect.
-        if progress[place].match < log.lastIndex || progress[place].state == .probe {
-            sendAppend(to: place, evenIfEmpty: true)
+        if progress[slot].match < log.lastIndex || progress[slot].state == .probe {
+            sendAppend(to: slot, evenIfEmpty: true)
         }
-        if round > progress[place].acknowledgedRound {
-            progress[place].acknowledgedRound = round
+        if round > progress[slot].acknowledgedRound {
+            progress[slot].acknowledgedRound = round
             confirmReads()
         }
     }
@@ -123,8 +123,8 @@ extension RaftNode {
             owesAppends = true
             return
         }
-        for place in progress.replicas.indices where progress[place].id != id {
-            sendAppend(to: place, evenIfEmpty: true)
+        for slot in progress.replicas.indices where progress[slot].id != id {
+            sendAppend(to: slot, evenIfEmpty: true)
         }
     }
 
@@ -133,69 +133,69 @@ extension RaftNode {
         guard owesAppends else { return }
         owesAppends = false
         guard role == .leader else { return }
-        for place in progress.replicas.indices where progress[place].id != id {
-            while sendAppend(to: place, evenIfEmpty: false) {}
-            if configuration.broadcastsCommit && progress[place].canLearnCommit(log.commit) {
-                sendAppend(to: place, evenIfEmpty: true)
+        for slot in progress.replicas.indices where progress[slot].id != id {
+            while sendAppend(to: slot, evenIfEmpty: false) {}
+            if configuration.broadcastsCommit && progress[slot].canLearnCommit(log.commit) {
+                sendAppend(to: slot, evenIfEmpty: true)
             }
         }
     }
 
     /// Sends one append, or the snapshot if the log does not reach back far enough.
     @discardableResult
-    mutating func sendAppend(to place: Int, evenIfEmpty: Bool) -> Bool {
-        let isPaced = isPacedLearner(place) || isPacedCatchUp(place)
+    mutating func sendAppend(to slot: Int, evenIfEmpty: Bool) -> Bool {
+        let isPaced = isPacedLearner(slot) || isPacedCatchUp(slot)
         let maxBytes = isPaced ? nil : configuration.maxMessageBytes
-        return sendAppend(to: place, evenIfEmpty: evenIfEmpty, maxBytes: maxBytes) != nil
+        return sendAppend(to: slot, evenIfEmpty: evenIfEmpty, maxBytes: maxBytes) != nil
     }
 
-    private func isPacedLearner(_ place: Int) -> Bool { pacesLearners && progress[place].isLearner }
+    private func isPacedLearner(_ slot: Int) -> Bool { pacesLearners && progress[slot].isLearner }
 
-    private func isPacedCatchUp(_ place: Int) -> Bool {
-        pacesCatchUp && progress[place].next <= log.commit
+    private func isPacedCatchUp(_ slot: Int) -> Bool {
+        pacesCatchUp && progress[slot].next <= log.commit
     }
 
     /// Whether `pacesCatchUp`, and nothing else, holds back the entries for a replica.
     package func awaitsCatchUp(_ peer: ReplicaID) -> Bool {
-        guard role == .leader, peer != id, let place = progress.place(of: peer) else {
+        guard role == .leader, peer != id, let slot = progress.slot(of: peer) else {
             return false
         }
-        return isPacedCatchUp(place) && !isPacedLearner(place)
+        return isPacedCatchUp(slot) && !isPacedLearner(slot)
     }
 
     /// Returns the index of the last unacknowledged entry that was sent to a replica.
     package func lastInFlight(to peer: ReplicaID) -> LogIndex? {
-        guard role == .leader, let place = progress.place(of: peer),
-            progress[place].inflight.count > 0
+        guard role == .leader, let slot = progress.slot(of: peer),
+            progress[slot].inflight.count > 0
         else { return nil }
-        return progress[place].next - 1
+        return progress[slot].next - 1
     }
 
     /// Sends a paced replica its next entries: as many as fit `maxBytes`, and at least one.
     ///
     /// - Returns: The bytes of the entries; `nil` if there is nothing to send it now.
     package mutating func sendEntries(to peer: ReplicaID, maxBytes: Int) -> Int? {
-        guard role == .leader, let place = progress.place(of: peer),
-            progress[place].state == .replicate
+        guard role == .leader, let slot = progress.slot(of: peer),
+            progress[slot].state == .replicate
         else { return nil }
         let limit = min(maxBytes, configuration.maxMessageBytes)
-        return sendAppend(to: place, evenIfEmpty: false, maxBytes: limit)
+        return sendAppend(to: slot, evenIfEmpty: false, maxBytes: limit)
     }
 
     /// Sends one append, which has no entries if `maxBytes` is nil.
     ///
     /// - Returns: The bytes of the entries, or `nil` if no message was sent.
-    private mutating func sendAppend(to place: Int, evenIfEmpty: Bool, maxBytes: Int?) -> Int? {
-        guard !progress[place].isPaused else { return nil }
-        let previous = progress[place].next - 1
+    private mutating func sendAppend(to slot: Int, evenIfEmpty: Bool, maxBytes: Int?) -> Int? {
+        guard !progress[slot].isPaused else { return nil }
+        let previous = progress[slot].next - 1
         if previous == log.lastIndex && !evenIfEmpty { return nil }
         let append: Message.Append
         do throws(RaftLogReadError) {
             let previousTerm = try log.term(at: previous)
             var entries: [RaftEntry] = []
-            if let maxBytes, progress[place].takesEntries {
+            if let maxBytes, progress[slot].takesEntries {
                 entries = try log.entries(
-                    in: progress[place].next..<(log.lastIndex + 1),
+                    in: progress[slot].next..<(log.lastIndex + 1),
                     maxBytes: maxBytes
                 )
             }
@@ -209,36 +209,36 @@ extension RaftNode {
         } catch .temporarilyUnavailable {
             return nil
         } catch {
-            return sendSnapshot(to: place) ? 0 : nil
+            return sendSnapshot(to: slot) ? 0 : nil
         }
         let bytes = append.entries.byteCount
-        progress[place].sent(entries: append.entries.count, bytes: bytes)
-        progress[place].sentCommit = max(progress[place].sentCommit, log.commit)
-        send(.append(append), to: progress[place].id)
+        progress[slot].sent(entries: append.entries.count, bytes: bytes)
+        progress[slot].sentCommit = max(progress[slot].sentCommit, log.commit)
+        send(.append(append), to: progress[slot].id)
         return bytes
     }
 
-    private mutating func sendSnapshot(to place: Int) -> Bool {
+    private mutating func sendSnapshot(to slot: Int) -> Bool {
         // Snapshots are large, so none is sent to an unresponsive replica.
-        guard progress[place].isRecentlyActive,
-            progress[place].snapshotBlockedUntil <= tickCount,
+        guard progress[slot].isRecentlyActive,
+            progress[slot].snapshotBlockedUntil <= tickCount,
             let snapshot = try? log.reader.snapshot(),
             snapshot.metadata.index > .zero
         else { return false }
-        progress[place].becomeSnapshot(at: snapshot.metadata.index)
-        progress[place].snapshotTick = tickCount
-        send(.snapshot(snapshot), to: progress[place].id)
+        progress[slot].becomeSnapshot(at: snapshot.metadata.index)
+        progress[slot].snapshotTick = tickCount
+        send(.snapshot(snapshot), to: progress[slot].id)
         return true
     }
 
     mutating func broadcastHeartbeats(quiesce: Bool = false, except: [ReplicaID] = []) {
-        for place in progress.replicas.indices {
-            let peer = progress[place].id
+        for slot in progress.replicas.indices {
+            let peer = progress[slot].id
             if peer == id || except.contains(peer) { continue }
             // The follower may have nothing beyond `match`, and must not commit entries that it
             // lacks.
-            let commit = min(progress[place].match, log.commit)
-            progress[place].sentCommit = max(progress[place].sentCommit, commit)
+            let commit = min(progress[slot].match, log.commit)
+            progress[slot].sentCommit = max(progress[slot].sentCommit, commit)
             let heartbeat = Message.Heartbeat(
                 commit: commit,
                 round: reads.currentRound,
@@ -252,8 +252,8 @@ extension RaftNode {
 
     /// Reports that a message to `peer` was lost, which pauses streaming until the peer responds.
     public mutating func reportUnreachable(_ peer: ReplicaID) {
-        guard role == .leader, let place = progress.place(of: peer) else { return }
-        if progress[place].state == .replicate { progress[place].becomeProbe() }
+        guard role == .leader, let slot = progress.slot(of: peer) else { return }
+        if progress[slot].state == .replicate { progress[slot].becomeProbe() }
     }
 
     /// Reports whether a snapshot was delivered.
@@ -265,26 +265,26 @@ extension RaftNode {
     ///   - peer: The replica to which the snapshot was sent.
     ///   - success: Whether the snapshot arrived. The replica itself acknowledges the installation.
     public mutating func reportSnapshot(_ peer: ReplicaID, success: Bool) {
-        guard role == .leader, let place = progress.place(of: peer),
-            progress[place].pendingSnapshot != nil
+        guard role == .leader, let slot = progress.slot(of: peer),
+            progress[slot].pendingSnapshot != nil
         else { return }
         if success {
-            progress[place].becomeProbe()
+            progress[slot].becomeProbe()
         } else {
-            progress[place].abortSnapshot()
-            let failures = progress[place].snapshotFailures
+            progress[slot].abortSnapshot()
+            let failures = progress[slot].snapshotFailures
             let ticks = configuration.heartbeatTicks << min(failures, 16)
-            progress[place].snapshotFailures = failures + 1
-            progress[place].snapshotBlockedUntil =
+            progress[slot].snapshotFailures = failures + 1
+            progress[slot].snapshotBlockedUntil =
                 tickCount + UInt64(min(ticks, 16 * configuration.electionTicks))
         }
-        progress[place].isFlowPaused = true
+        progress[slot].isFlowPaused = true
     }
 
     /// Reports that part of a snapshot was delivered, which restarts the snapshot's timeout.
     public mutating func reportSnapshotProgress(_ peer: ReplicaID) {
-        guard let place = progress.place(of: peer) else { return }
-        progress[place].snapshotTick = tickCount
+        guard let slot = progress.slot(of: peer) else { return }
+        progress[slot].snapshotTick = tickCount
     }
 
     // MARK: - Leadership transfer (3.10)
@@ -300,22 +300,22 @@ extension RaftNode {
             if leader != target { send(.transferLeader(to: target), to: leader, term: .zero) }
             return
         }
-        guard let place = progress.place(of: target), !progress[place].isLearner else {
+        guard let slot = progress.slot(of: target), !progress[slot].isLearner else {
             throw .notAVoter(target)
         }
         guard target != id, target != transferee else { throw .nothingToTransfer }
         electionElapsed = 0
         transferee = target
-        if progress[place].match == log.lastIndex {
+        if progress[slot].match == log.lastIndex {
             sendTimeoutNow(to: target)
         } else {
-            sendAppend(to: place, evenIfEmpty: true)
+            sendAppend(to: slot, evenIfEmpty: true)
         }
     }
 
-    private mutating func finishTransfer(to place: Int) {
-        guard let transferee, progress[place].id == transferee,
-            progress[place].match == log.lastIndex
+    private mutating func finishTransfer(to slot: Int) {
+        guard let transferee, progress[slot].id == transferee,
+            progress[slot].match == log.lastIndex
         else { return }
         sendTimeoutNow(to: transferee)
     }
@@ -324,8 +324,8 @@ extension RaftNode {
     ///
     /// A duplicate is harmless: a replica that received the first one has moved to a later term.
     mutating func repeatTransfer() {
-        guard let transferee, let place = progress.place(of: transferee) else { return }
-        finishTransfer(to: place)
+        guard let transferee, let slot = progress.slot(of: transferee) else { return }
+        finishTransfer(to: slot)
     }
 
     private mutating func sendTimeoutNow(to target: ReplicaID) {

@@ -49,7 +49,7 @@ struct InflightWindow {
         var larger: [Sent] = []
         let capacity = min(max(ring.count * 2, 4), maxMessages)
         larger.reserveCapacity(capacity)
-        for place in 0..<count { larger.append(ring[(head + place) % ring.count]) }
+        for slot in 0..<count { larger.append(ring[(head + slot) % ring.count]) }
         while larger.count < capacity { larger.append(Sent(last: .zero, bytes: 0)) }
         ring = larger
         head = 0

@@ -2,21 +2,21 @@
 struct ProgressTable {
     private(set) var replicas: [Progress] = []
 
-    func place(of id: ReplicaID) -> Int? {
-        for place in replicas.indices where replicas[place].id >= id {
-            return replicas[place].id == id ? place : nil
+    func slot(of id: ReplicaID) -> Int? {
+        for slot in replicas.indices where replicas[slot].id >= id {
+            return replicas[slot].id == id ? slot : nil
         }
         return nil
     }
 
-    subscript(place: Int) -> Progress {
-        _read { yield replicas[place] }
-        _modify { yield &replicas[place] }
+    subscript(slot: Int) -> Progress {
+        _read { yield replicas[slot] }
+        _modify { yield &replicas[slot] }
     }
 
-    func of(_ id: ReplicaID) -> Progress? { place(of: id).map { replicas[$0] } }
+    func of(_ id: ReplicaID) -> Progress? { slot(of: id).map { replicas[$0] } }
 
-    func match(of id: ReplicaID) -> LogIndex? { place(of: id).map { replicas[$0].match } }
+    func match(of id: ReplicaID) -> LogIndex? { slot(of: id).map { replicas[$0].match } }
 
     /// The highest index that a majority of each of the membership's voter sets holds.
     func committedIndex(of membership: borrowing Membership) -> LogIndex {

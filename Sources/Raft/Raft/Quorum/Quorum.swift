@@ -32,9 +32,9 @@ struct Majority {
         let count = voters.count
         return withUnsafeTemporaryAllocation(of: LogIndex.self, capacity: count) { sorted in
             // Insertion sort, ascending: a handful of numbers.
-            for place in 0..<count {
-                let index = reached(voters[place]) ?? .zero
-                var gap = place
+            for slot in 0..<count {
+                let index = reached(voters[slot]) ?? .zero
+                var gap = slot
                 while gap > 0 && sorted[gap - 1] > index {
                     sorted.initializeElement(at: gap, to: sorted[gap - 1])
                     gap -= 1

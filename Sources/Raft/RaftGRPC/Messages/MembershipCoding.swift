@@ -23,11 +23,11 @@ extension Membership: ProtobufMessage {
         var leaves = autoLeave
         switch field.number {
         case 1...4:
-            let place = Int(field.number) - 1
+            let position = Int(field.number) - 1
             var added: [UInt64] = []
             try field.append(to: &added, &budget)
-            sets[place] += added.map { ReplicaID($0) }
-            guard sets[place].count <= Self.maxReplicas else {
+            sets[position] += added.map { ReplicaID($0) }
+            guard sets[position].count <= Self.maxReplicas else {
                 throw .tooManyElements(limit: Self.maxReplicas)
             }
         case 5: field.read(&leaves)

@@ -69,101 +69,101 @@ extension ProtobufMessage {
 }
 
 extension ProtobufField {
-    func read(_ place: inout UInt64) {
-        if case .varint(let value) = value { place = value }
+    func read(_ target: inout UInt64) {
+        if case .varint(let value) = value { target = value }
     }
 
-    func read(_ place: inout UInt64?) {
-        var number = place ?? 0
+    func read(_ target: inout UInt64?) {
+        var number = target ?? 0
         read(&number)
-        place = number
+        target = number
     }
 
-    func read(_ place: inout UInt32) {
-        if case .varint(let value) = value { place = UInt32(truncatingIfNeeded: value) }
+    func read(_ target: inout UInt32) {
+        if case .varint(let value) = value { target = UInt32(truncatingIfNeeded: value) }
     }
 
-    func read(_ place: inout Int32) {
-        if case .varint(let value) = value { place = Int32(truncatingIfNeeded: value) }
+    func read(_ target: inout Int32) {
+        if case .varint(let value) = value { target = Int32(truncatingIfNeeded: value) }
     }
 
-    func read(_ place: inout Bool) {
-        if case .varint(let value) = value { place = value != 0 }
+    func read(_ target: inout Bool) {
+        if case .varint(let value) = value { target = value != 0 }
     }
 
-    func read(_ place: inout ByteSlice) {
-        if case .bytes(let value) = value { place = value }
+    func read(_ target: inout ByteSlice) {
+        if case .bytes(let value) = value { target = value }
     }
 
-    func read(_ place: inout ByteRope) {
+    func read(_ target: inout ByteRope) {
         var bytes = ByteSlice()
         read(&bytes)
-        place = ByteRope(bytes)
+        target = ByteRope(bytes)
     }
 
-    func read(_ place: inout String) throws(ProtobufError) {
-        if case .bytes(let value) = value { place = try Self.text(value) }
+    func read(_ target: inout String) throws(ProtobufError) {
+        if case .bytes(let value) = value { target = try Self.text(value) }
     }
 
     func read<Message: ProtobufMessage>(
-        _ place: inout Message,
+        _ target: inout Message,
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
-        if case .bytes(let value) = value { try place.merge(value, &budget) }
+        if case .bytes(let value) = value { try target.merge(value, &budget) }
     }
 
     /// Merges into an optional message.
     func read<Message: ProtobufMessage>(
-        _ place: inout Message?,
+        _ target: inout Message?,
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
         guard case .bytes(let value) = value else { return }
-        var message = place ?? Message()
+        var message = target ?? Message()
         try message.merge(value, &budget)
-        place = message
+        target = message
     }
 
     /// Sets a `oneof` to the last case on the wire, which is not merged with an earlier one.
     func replace<Message: ProtobufMessage, Choice>(
-        _ place: inout Choice?,
+        _ target: inout Choice?,
         _ budget: inout ProtobufBudget,
         with makeCase: (Message) -> Choice
     ) throws(ProtobufError) {
-        if case .bytes(let value) = value { place = makeCase(try Message(value, &budget)) }
+        if case .bytes(let value) = value { target = makeCase(try Message(value, &budget)) }
     }
 
     func append<Message: ProtobufMessage>(
-        to place: inout [Message],
+        to target: inout [Message],
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
         guard case .bytes(let value) = value else { return }
         try budget.takeElement()
-        place.append(try Message(value, &budget))
+        target.append(try Message(value, &budget))
     }
 
     func append(
-        to place: inout [String],
+        to target: inout [String],
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
         guard case .bytes(let value) = value else { return }
         try budget.takeElement()
-        place.append(try Self.text(value))
+        target.append(try Self.text(value))
     }
 
     /// Appends numbers, which may be packed or unpacked.
     func append(
-        to place: inout [UInt64],
+        to target: inout [UInt64],
         _ budget: inout ProtobufBudget
     ) throws(ProtobufError) {
         switch value {
         case .varint(let value):
             try budget.takeElement()
-            place.append(value)
+            target.append(value)
         case .bytes(let packed):
             var reader = ProtobufReader(packed)
             while !reader.isAtEnd {
                 try budget.takeElement()
-                place.append(try reader.varint())
+                target.append(try reader.varint())
             }
         case .fixed32, .fixed64, .group:
             break

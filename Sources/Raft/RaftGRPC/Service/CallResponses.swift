@@ -12,7 +12,7 @@ import Synchronization
 ///
 /// The node gives its replicas this wrapper instead of the underlying transport.
 package final class CallResponses: RaftTransport {
-    private struct Place: Hashable {
+    private struct Key: Hashable {
         let group: UInt64
         let peer: ReplicaID
     }
@@ -23,7 +23,7 @@ package final class CallResponses: RaftTransport {
     }
 
     private let wire: any RaftTransport
-    private let questions = Mutex<[Place: [Question]]>([:])
+    private let questions = Mutex<[Key: [Question]]>([:])
     /// The number of waiting calls; it is usually 0, and then `send` does not take the lock.
     private let count = Atomic(0)
 
@@ -34,11 +34,11 @@ package final class CallResponses: RaftTransport {
         switch frame {
         case .messages(let messages):
             let rest = messages.filter { message in
-                !take(.message(message.message), Place(group: message.group, peer: peer))
+                !take(.message(message.message), Key(group: message.group, peer: peer))
             }
             if !rest.isEmpty { wire.send(.messages(rest), to: peer) }
         case .snapshotAnswer(let response):
-            if !take(.snapshot(response), Place(group: response.group, peer: peer)) {
+            if !take(.snapshot(response), Key(group: response.group, peer: peer)) {
                 wire.send(frame, to: peer)
             }
         case .beat, .snapshotChunk, .call, .answer:
@@ -46,11 +46,11 @@ package final class CallResponses: RaftTransport {
         }
     }
 
-    private func take(_ response: ReplicaResponse, _ place: Place) -> Bool {
+    private func take(_ response: ReplicaResponse, _ key: Key) -> Bool {
         let asked = questions.withLock { questions -> Question? in
-            guard let found = questions[place]?.firstIndex(where: { $0.isCompletedBy(response) })
+            guard let found = questions[key]?.firstIndex(where: { $0.isCompletedBy(response) })
             else { return nil }
-            return remove(found, place, from: &questions)
+            return remove(found, key, from: &questions)
         }
         asked?.response.keep(.success(response))
         return asked != nil
@@ -58,11 +58,11 @@ package final class CallResponses: RaftTransport {
 
     private func remove(
         _ index: Int,
-        _ place: Place,
-        from questions: inout [Place: [Question]]
+        _ key: Key,
+        from questions: inout [Key: [Question]]
     ) -> Question? {
-        let question = questions[place]?.remove(at: index)
-        if questions[place]?.isEmpty == true { questions[place] = nil }
+        let question = questions[key]?.remove(at: index)
+        if questions[key]?.isEmpty == true { questions[key] = nil }
         count.subtract(1, ordering: .releasing)
         return question
     }
@@ -80,10 +80,10 @@ package final class CallResponses: RaftTransport {
         deliver: () async throws(RaftCallError) -> Void
     ) async throws(RaftCallError) -> ReplicaResponse {
         let question = Question(isCompletedBy: isCompletedBy, response: PendingResponse())
-        let place = Place(group: group, peer: peer)
-        questions.withLock { $0[place, default: []].append(question) }
+        let key = Key(group: group, peer: peer)
+        questions.withLock { $0[key, default: []].append(question) }
         count.add(1, ordering: .releasing)
-        defer { forget(question, place) }
+        defer { forget(question, key) }
         let timer = loop.schedule(after: nanoseconds) {
             question.response.keep(
                 .failure(.noResponse("group \(group) ignored the call, or timed out"))
@@ -94,10 +94,10 @@ package final class CallResponses: RaftTransport {
         return try await question.response.value()
     }
 
-    private func forget(_ question: Question, _ place: Place) {
+    private func forget(_ question: Question, _ key: Key) {
         questions.withLock { questions in
-            let index = questions[place]?.firstIndex { $0.response === question.response }
-            if let index { _ = remove(index, place, from: &questions) }
+            let index = questions[key]?.firstIndex { $0.response === question.response }
+            if let index { _ = remove(index, key, from: &questions) }
         }
     }
 }

@@ -14,12 +14,12 @@ extension RaftService {
         let from = ReplicaID(request.header.from)
         // Deliver to all groups before waiting for any, so that their logs are written together.
         await withTaskGroup(of: (Int, GroupAppendResponse).self) { group in
-            for (place, append) in request.groups.enumerated() {
+            for (position, append) in request.groups.enumerated() {
                 group.addTask(executorPreference: work.loop) { [self] in
-                    (place, await respond(append, from: from, work))
+                    (position, await respond(append, from: from, work))
                 }
             }
-            for await (place, reply) in group { response.groups[place] = reply }
+            for await (position, reply) in group { response.groups[position] = reply }
         }
         return response
     }

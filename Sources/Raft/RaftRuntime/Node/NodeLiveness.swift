@@ -64,41 +64,41 @@ struct NodeLiveness {
     mutating func tick() -> [(peer: ReplicaID, heartbeat: NodeHeartbeat)] {
         ticks += 1
         var heartbeats: [(ReplicaID, NodeHeartbeat)] = []
-        for place in peers.indices {
-            peers[place].sequence += 1
+        for position in peers.indices {
+            peers[position].sequence += 1
             let heartbeat = NodeHeartbeat(
-                sequence: peers[place].sequence,
-                acknowledged: peers[place].received,
+                sequence: peers[position].sequence,
+                acknowledged: peers[position].received,
                 incarnation: incarnation
             )
-            heartbeats.append((peers[place].id, heartbeat))
+            heartbeats.append((peers[position].id, heartbeat))
         }
         return heartbeats
     }
 
     mutating func received(_ heartbeat: NodeHeartbeat, from id: ReplicaID) -> Change? {
-        guard let place = peers.firstIndex(where: { $0.id == id }) else { return nil }
-        let isRestart = peers[place].incarnation.map { $0 != heartbeat.incarnation } ?? false
+        guard let position = peers.firstIndex(where: { $0.id == id }) else { return nil }
+        let isRestart = peers[position].incarnation.map { $0 != heartbeat.incarnation } ?? false
         if isRestart {
             // Ignore a late heartbeat of an earlier incarnation. But if the later incarnation is no
             // longer responsive, this heartbeat is from the real node, and the other process is
             // gone.
-            let isLater = heartbeat.incarnation > peers[place].incarnation ?? 0
+            let isLater = heartbeat.incarnation > peers[position].incarnation ?? 0
             guard isLater || !published.isResponsive(id) else { return nil }
-            peers[place].received = 0
-            peers[place].acknowledged = 0
+            peers[position].received = 0
+            peers[position].acknowledged = 0
             restartedPeers.insert(id)
         }
-        peers[place].incarnation = heartbeat.incarnation
-        peers[place].lastContact = ticks
-        peers[place].received = max(peers[place].received, heartbeat.sequence)
+        peers[position].incarnation = heartbeat.incarnation
+        peers[position].lastContact = ticks
+        peers[position].received = max(peers[position].received, heartbeat.sequence)
         // An acknowledgement above our sequence number was meant for our earlier incarnation.
-        if heartbeat.acknowledged <= peers[place].sequence {
-            peers[place].acknowledged = max(peers[place].acknowledged, heartbeat.acknowledged)
+        if heartbeat.acknowledged <= peers[position].sequence {
+            peers[position].acknowledged = max(peers[position].acknowledged, heartbeat.acknowledged)
         }
         var returned: [ReplicaID] = []
-        if let doubtful = peers[place].doubtful, peers[place].acknowledged > doubtful {
-            peers[place].doubtful = nil
+        if let doubtful = peers[position].doubtful, peers[position].acknowledged > doubtful {
+            peers[position].doubtful = nil
             returned = [id]
         }
         return change(returned: returned, restarted: isRestart ? [id] : [])
@@ -106,8 +106,8 @@ struct NodeLiveness {
 
     /// Records that frames sent to the peer may have been lost.
     mutating func isUnreachable(_ id: ReplicaID) {
-        guard let place = peers.firstIndex(where: { $0.id == id }) else { return }
-        peers[place].doubtful = peers[place].sequence
+        guard let position = peers.firstIndex(where: { $0.id == id }) else { return }
+        peers[position].doubtful = peers[position].sequence
     }
 
     /// Returns the change since the last published view, or nil if there is none.

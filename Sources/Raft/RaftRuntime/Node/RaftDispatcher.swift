@@ -157,9 +157,9 @@ package final class RaftDispatcher: RaftTransportDelegate {
 
     private func received(_ messages: [GroupMessage], from peer: ReplicaID) {
         guard let first = messages.first else { return }
-        let place = placement(first.group)
-        if managers.count == 1 || messages.allSatisfy({ placement($0.group) == place }) {
-            let manager = managers[place]
+        let position = placement(first.group)
+        if managers.count == 1 || messages.allSatisfy({ placement($0.group) == position }) {
+            let manager = managers[position]
             on(manager.loop) { manager.receive(messages, from: peer) }
             return
         }

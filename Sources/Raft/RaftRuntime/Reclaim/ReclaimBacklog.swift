@@ -51,7 +51,7 @@ final class ReclaimBacklog: @unchecked Sendable {
     /// Adds a group that has come to this loop with records in the WAL.
     func add(_ storage: WALRaftStorage) {
         // A group that has written nothing will write only to files above the target.
-        guard storage.oldestFile < target, storage.isRemembered || storage.oldestEntryFile != nil
+        guard storage.oldestFile < target, storage.hasDurableState || storage.oldestEntryFile != nil
         else { return }
         groups[storage.oldestFile, default: []].append(storage)
         // Report at once, because the pin that has kept the group's files may be removed next.

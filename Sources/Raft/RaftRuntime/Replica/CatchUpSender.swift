@@ -40,10 +40,10 @@ final class CatchUpSender {
     func received(_ response: Message.AppendResponse, by replica: PartitionReplica) {
         manager.sending.received(response, from: peer, by: replica)
         // The stream is ordered, so what other groups sent earlier has left it too.
-        let place = appends.lastIndex { $0.group == replica.group && $0.last <= response.index }
-        if let place {
-            let (append, before) = (appends[place], inFlight)
-            for _ in appends.startIndex...place { inFlight -= appends.removeFirst().bytes }
+        let position = appends.lastIndex { $0.group == replica.group && $0.last <= response.index }
+        if let position {
+            let (append, before) = (appends[position], inFlight)
+            for _ in appends.startIndex...position { inFlight -= appends.removeFirst().bytes }
             lastProgress = now
             if response.rejection == nil {
                 let latency = lastProgress - append.sentAt

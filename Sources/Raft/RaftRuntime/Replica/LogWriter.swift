@@ -174,14 +174,14 @@ package final class LogWriter {
     ///
     /// Returns false, without keeping `body`, if no such record is needed.
     func awaitFirstRecord(_ body: @escaping () -> Void) -> Bool {
-        guard let walStorage, !walStorage.isRemembered else { return false }
+        guard let walStorage, !walStorage.hasDurableState else { return false }
         awaitingFirstRecord.append(body)
         walStorage.stageState()
         return true
     }
 
     func completeWaitIfRemembered() {
-        if !awaitingFirstRecord.isEmpty && storage.isRemembered { completeWaitForFirstRecord() }
+        if !awaitingFirstRecord.isEmpty && storage.hasDurableState { completeWaitForFirstRecord() }
     }
 
     func completeWaitForFirstRecord() {

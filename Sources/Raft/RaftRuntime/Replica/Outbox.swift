@@ -24,31 +24,31 @@ struct Outbox {
     mutating func post(_ message: Message, of group: UInt64) {
         guard transport != nil else { return }
         let peer = message.to
-        let place = frames.indices.first { frames[$0].peer == peer } ?? frames.count
-        if place == frames.count { frames.append(PendingFrame(peer: peer)) }
+        let position = frames.indices.first { frames[$0].peer == peer } ?? frames.count
+        if position == frames.count { frames.append(PendingFrame(peer: peer)) }
         let bytes = message.entryBytes
-        if frames[place].bytes + bytes > maxFrameBytes { send(place) }
-        if frames[place].messages.isEmpty {
-            frames[place].messages.reserveCapacity(frames[place].lastCount)
+        if frames[position].bytes + bytes > maxFrameBytes { send(position) }
+        if frames[position].messages.isEmpty {
+            frames[position].messages.reserveCapacity(frames[position].lastCount)
         }
-        frames[place].messages.append(GroupMessage(group: group, message: message))
-        frames[place].bytes += bytes
+        frames[position].messages.append(GroupMessage(group: group, message: message))
+        frames[position].bytes += bytes
         hasPending = true
     }
 
     mutating func flush() {
         guard hasPending else { return }
         hasPending = false
-        for place in frames.indices { send(place) }
+        for position in frames.indices { send(position) }
     }
 
-    private mutating func send(_ place: Int) {
-        guard !frames[place].messages.isEmpty else { return }
-        let messages = frames[place].messages
-        frames[place].messages = []
-        frames[place].bytes = 0
-        frames[place].lastCount = messages.count
-        transport?.send(.messages(messages), to: frames[place].peer)
+    private mutating func send(_ position: Int) {
+        guard !frames[position].messages.isEmpty else { return }
+        let messages = frames[position].messages
+        frames[position].messages = []
+        frames[position].bytes = 0
+        frames[position].lastCount = messages.count
+        transport?.send(.messages(messages), to: frames[position].peer)
     }
 
     func send(_ frame: PeerFrame, to peer: ReplicaID) { transport?.send(frame, to: peer) }

@@ -332,16 +332,16 @@ package final class RaftReplicaManager: @unchecked Sendable {
         ticks += 1
         if config.usesLeases && isLate { for replica in active { replica.node.onClockStall() } }
         lastTick = loop.clock.monotonicNanoseconds
-        var place = 0
-        while place < active.count {
-            let replica = active[place]
+        var position = 0
+        while position < active.count {
+            let replica = active[position]
             replica.tick()
             if replica.ticker.mayStop(for: replica) {
                 replica.scheduling.isActive = false
-                active.swapAt(place, active.count - 1)
+                active.swapAt(position, active.count - 1)
                 active.removeLast()
             } else {
-                place += 1
+                position += 1
             }
         }
         elections.expire(ticks)

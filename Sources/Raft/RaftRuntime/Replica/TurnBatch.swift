@@ -31,7 +31,7 @@ final class TurnBatch: @unchecked Sendable {
         }
         let range = start..<start + staged.count
         parts.append(Part(replica: replica, records: range, ready: staged.ready))
-        for place in range { payloadBytes += records[place].payload.count }
+        for position in range { payloadBytes += records[position].payload.count }
     }
 
     /// Passes the WAL's result to the replicas, and empties the batch.
@@ -39,8 +39,11 @@ final class TurnBatch: @unchecked Sendable {
         switch result {
         case .success(let positions):
             for part in parts {
-                for place in part.records {
-                    part.replica.walStorage?.recordIsDurable(records[place], at: positions[place])
+                for position in part.records {
+                    part.replica.walStorage?.recordIsDurable(
+                        records[position],
+                        at: positions[position]
+                    )
                 }
                 part.replica.persisted(part.ready)
             }

@@ -19,7 +19,9 @@ final class SnapshotInstaller: @unchecked Sendable {
 
     /// Accepts a leader's offer, once the WAL has a record of the replica.
     func offered(_ message: Message, _ snapshot: Snapshot, to replica: PartitionReplica) {
-        if replica.storage.isRemembered { return receiver.offered(message, snapshot, to: replica) }
+        if replica.storage.hasDurableState {
+            return receiver.offered(message, snapshot, to: replica)
+        }
         let isFirst = earlyOffer == nil
         earlyOffer = message
         guard isFirst else { return }

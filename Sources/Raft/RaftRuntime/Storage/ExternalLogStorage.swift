@@ -77,7 +77,7 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
     var earlierEnd: LogPosition { .zero }
 
     /// Always true, because the storage is initialized durably before its replica starts.
-    var isRemembered: Bool { true }
+    var hasDurableState: Bool { true }
 
     // MARK: Reading
 

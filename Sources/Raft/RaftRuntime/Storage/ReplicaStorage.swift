@@ -11,7 +11,7 @@ package protocol ReplicaStorage: RaftLogStorage {
     /// The end of the log when the replica left this node, until the log reaches it again.
     var earlierEnd: LogPosition { get }
     /// Whether the next start will know of the replica.
-    var isRemembered: Bool { get }
+    var hasDurableState: Bool { get }
     /// Whether there are changes that no write has taken yet.
     var hasPending: Bool { get }
 

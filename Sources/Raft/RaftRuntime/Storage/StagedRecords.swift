@@ -100,8 +100,8 @@ struct StagedRecords {
         var first = 0
         if case .written(let written) = storeWrite { first = written.count }
         var (bytes, largest) = (0, 0)
-        for place in first..<records.count where records[place].kind == .entry {
-            let length = records[place].payload.count
+        for position in first..<records.count where records[position].kind == .entry {
+            let length = records[position].payload.count
             if length >= least { (bytes, largest) = (bytes + length, max(largest, length)) }
         }
         return bytes > 0 ? EntryOffer(bytes: bytes, largestEntryBytes: largest) : nil
@@ -132,14 +132,14 @@ struct StagedRecords {
         case .writing(let writing):
             storeWrite = .written(writing)
             var rest = stored[...]
-            for place in 0..<writing.count where records[place].kind == .entry {
-                let record = records[place]
+            for position in 0..<writing.count where records[position].kind == .entry {
+                let record = records[position]
                 rest = rest.drop { $0.index.rawValue < record.index }
                 guard let entry = rest.first, entry.index.rawValue == record.index,
                     entry.term.rawValue == record.term
                 else { continue }
-                records[place].kind = .entryReference
-                records[place].payload = EntryReference.encode(
+                records[position].kind = .entryReference
+                records[position].payload = EntryReference.encode(
                     length: record.payload.count,
                     locator: entry.locator
                 )

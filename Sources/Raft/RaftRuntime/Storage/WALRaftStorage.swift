@@ -471,7 +471,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     /// Whether a state record is durable, so that the next start knows of the replica.
-    package var isRemembered: Bool { stateFile > 0 }
+    package var hasDurableState: Bool { stateFile > 0 }
 
     /// Returns whether the group's latest state record is in a file below `file`.
     func isStateOlder(than file: UInt64) -> Bool { stateFile < file }

@@ -85,8 +85,8 @@ final class LogStorageDriver {
     }
 
     private func entries(from first: LogIndex, count: Int, bytes: Int) -> [RaftEntry] {
-        (0..<count).map { place in
-            let index = first + place
+        (0..<count).map { position in
+            let index = first + position
             let start = index.rawValue &* 31 &+ term.rawValue
             let pattern = (0..<min(bytes, 251)).map {
                 UInt8(truncatingIfNeeded: start + UInt64($0))
@@ -167,10 +167,10 @@ final class LogStorageDriver {
     private func isAllowedAfterCrash(_ reopened: LogModel) -> Bool {
         // A dropped prefix may reappear.
         let found = reopened.droppingPrefix(through: released)
-        return history.indices.contains { place in
-            let state = history[place].droppingPrefix(through: released)
+        return history.indices.contains { position in
+            let state = history[position].droppingPrefix(through: released)
             return state.base == found.base && state.entries == found.entries
-                && history[...place].contains {
+                && history[...position].contains {
                     $0.hasHardState(found.hardState, base: found.base.index)
                 }
         }

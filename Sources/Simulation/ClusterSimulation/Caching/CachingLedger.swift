@@ -31,7 +31,7 @@ final class CachingLedger {
     private(set) var inheritedLosses: [TopicPartition: [Range<Int64>]] = [:]
     private unowned let world: ClusterWorld
     /// Remembered, since no node has metadata while all of them start.
-    private var places: [UInt64: TopicPartition] = [:]
+    private var topicPartitions: [UInt64: TopicPartition] = [:]
     /// By Raft group and node.
     private var replicas: [UInt64: [Int32: Replica]] = [:]
     /// Per Raft group, the earliest time at which a majority had crashed, for a later election.
@@ -54,11 +54,11 @@ final class CachingLedger {
     /// Takes over the losses whose skipped offsets a recovery point has.
     func restore(_ state: SavedState, of old: ClusterWorld) {
         for event in old.history {
-            guard case .cacheLoss(let place, let offsets, _) = event.what,
-                offsets.lowerBound < state.offsets(of: place)?.upperBound ?? 0
+            guard case .cacheLoss(let partition, let offsets, _) = event.what,
+                offsets.lowerBound < state.offsets(of: partition)?.upperBound ?? 0
             else { continue }
-            inheritedLosses[place, default: []].append(offsets)
-            world.record(.cacheLoss(place, offsets: offsets, since: .max))
+            inheritedLosses[partition, default: []].append(offsets)
+            world.record(.cacheLoss(partition, offsets: offsets, since: .max))
         }
     }
 
@@ -82,8 +82,12 @@ final class CachingLedger {
         case (.entriesCached, .crashed(_, isAbstaining: true)), (.entriesCached, .caching): break
         case (.entriesCached, _):
             replicas[group, default: [:]][node.id] = .caching
-            guard let place = place(of: group), !topics.contains(place.topic) else { return }
-            world.report(.acknowledgedBeforeDurable, "node \(node.id) caches writes of \(place)")
+            guard let partition = topicPartition(of: group), !topics.contains(partition.topic)
+            else { return }
+            world.report(
+                .acknowledgedBeforeDurable,
+                "node \(node.id) caches writes of \(partition)"
+            )
         case (.abstentionEnded, .crashed):
             countCrashes(in: group)
             replicas[group]?[node.id] = .caching
@@ -103,18 +107,19 @@ final class CachingLedger {
         }
     }
 
-    private func place(of group: UInt64) -> TopicPartition? {
-        places[group] =
-            places[group] ?? world.nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
-        return places[group]
+    private func topicPartition(of group: UInt64) -> TopicPartition? {
+        topicPartitions[group] =
+            topicPartitions[group]
+            ?? world.nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
+        return topicPartitions[group]
     }
 
     private func countCrashes(in group: UInt64) {
         let times: [Int64] = (replicas[group] ?? [:]).values.compactMap {
             if case .crashed(let time, _) = $0 { time } else { nil }
         }
-        guard !times.isEmpty, let place = place(of: group) else { return }
-        let topic = world.topics.first { $0.name == place.topic }
+        guard !times.isEmpty, let partition = topicPartition(of: group) else { return }
+        let topic = world.topics.first { $0.name == partition.topic }
         // Moves may leave a topic with one replica.
         let voters =
             topic.map { $0.keepsReplicas ? Int($0.replicas) : 1 } ?? min(3, world.nodes.count)
@@ -123,15 +128,19 @@ final class CachingLedger {
     }
 
     private func lost(from offset: Int64, in group: UInt64) {
-        guard let place = place(of: group), lastLosses[place]?.lowerBound != offset else { return }
+        guard let partition = topicPartition(of: group), lastLosses[partition]?.lowerBound != offset
+        else { return }
         guard let crash = majorityCrashes.removeValue(forKey: group) else {
-            return world.report(.wrongResponse, "\(place) records a loss, and no majority crashed")
+            return world.report(
+                .wrongResponse,
+                "\(partition) records a loss, and no majority crashed"
+            )
         }
-        world.narrate("\(place) may have lost records from \(offset) on")
+        world.narrate("\(partition) may have lost records from \(offset) on")
         let offsets = offset..<offset + TopicWriteCaching.flushMessages
         let age = .milliseconds(TopicWriteCaching.syncMilliseconds) + Self.slack
         let since = world.faults.isDisjoint(with: Self.stalls) ? crash - age : .min
-        lastLosses[place] = offsets
-        world.record(.cacheLoss(place, offsets: offsets, since: since))
+        lastLosses[partition] = offsets
+        world.record(.cacheLoss(partition, offsets: offsets, since: since))
     }
 }

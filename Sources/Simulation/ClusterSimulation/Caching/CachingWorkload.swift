@@ -49,14 +49,14 @@ struct CachingWorkload: @unchecked Sendable {
     }
 
     /// Transactional partitions that get plain batches too, so that synced entries follow cached ones.
-    var mixedPlaces: [TopicPartition] {
+    var mixedPartitions: [TopicPartition] {
         world.topics.filter {
             $0.isTransactional && $0.compaction == nil && ledger.topics.contains($0.name)
-        }.flatMap(\.places)
+        }.flatMap(\.topicPartitions)
     }
 
     private static func toggle(_ topic: String, in world: ClusterWorld) async {
-        let (admin, client) = (Operator(in: world), KafkaClient("caching", in: world))
+        let (admin, client) = (Operator(in: world), SimulatedClient("caching", in: world))
         let isSteady = client.generator.chance(1, in: 2)
         var isOn = false
         while !world.areProducersEnding, !(isOn && isSteady) {
@@ -69,17 +69,17 @@ struct CachingWorkload: @unchecked Sendable {
 
     /// Returns once a node's health names each partition's last loss, and no other.
     func awaitReports() async {
-        let client = KafkaClient("loss-reader", in: world)
+        let client = SimulatedClient("loss-reader", in: world)
         while true {
             let node = world.nodes[client.generator.below(world.nodes.count)]
             if let health = await node.node?.admin.health(), node.isUp {
                 var reported: [TopicPartition: Range<Int64>] = [:]
                 for found in health.cachedWrites {
-                    let place = TopicPartition(topic: found.topic, partition: found.partition)
+                    let partition = TopicPartition(topic: found.topic, partition: found.partition)
                     guard let offsets = found.losses?.offsets,
-                        ledger.inheritedLosses[place]?.contains(offsets) != true
+                        ledger.inheritedLosses[partition]?.contains(offsets) != true
                     else { continue }
-                    reported[place] = offsets
+                    reported[partition] = offsets
                 }
                 if reported == ledger.lastLosses { return }
                 world.narrate("node \(node.id) reports the losses of \(reported.keys.sorted())")

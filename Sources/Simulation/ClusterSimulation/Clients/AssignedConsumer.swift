@@ -6,21 +6,22 @@ import Platform
 final class AssignedConsumer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let name: String
-    let place: TopicPartition
-    private let client: KafkaClient
+    let topicPartition: TopicPartition
+    private let client: SimulatedClient
     private(set) var hasEnded = false
     private(set) var position: Int64 = 0
 
-    init(_ number: Int, of place: TopicPartition, in world: ClusterWorld) {
+    init(_ number: Int, of topicPartition: TopicPartition, in world: ClusterWorld) {
         name = "c\(number)"
-        self.place = place
-        client = KafkaClient(name, in: world)
+        self.topicPartition = topicPartition
+        client = SimulatedClient(name, in: world)
     }
 
     func run() async {
         let world = client.world
-        let reader = PartitionReader(name, client, of: place, from: 0)
-        let limit = world.isTransactional(place.topic) ? world.transactions?.maxFetchBytes : nil
+        let reader = PartitionReader(name, client, of: topicPartition, from: 0)
+        let limit =
+            world.isTransactional(topicPartition.topic) ? world.transactions?.maxFetchBytes : nil
         // Like librdkafka's, some use no session.
         let sessions = client.generator.chance(3, in: 4) ? SessionFetcher(client) : nil
         while true {
@@ -34,8 +35,8 @@ final class AssignedConsumer: @unchecked Sendable {
                 }
             if case .nothing = outcome { await client.rest(upTo: .milliseconds(300)) }
             position = reader.position
-            if let end = world.finalEnds[place], reader.position >= end {
-                world.record(.finished(process: name, place))
+            if let end = world.finalEnds[topicPartition], reader.position >= end {
+                world.record(.finished(process: name, topicPartition))
                 break
             }
         }

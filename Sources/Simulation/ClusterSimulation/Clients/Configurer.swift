@@ -16,7 +16,7 @@ final class Configurer: @unchecked Sendable {
         let key: String
     }
 
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private let pace: Int64
     private var last: Int64
     /// The value that was acknowledged last.
@@ -28,7 +28,7 @@ final class Configurer: @unchecked Sendable {
     private var world: ClusterWorld { client.world }
 
     init(in world: ClusterWorld) {
-        client = KafkaClient("configurer", in: world)
+        client = SimulatedClient("configurer", in: world)
         last = world.retention
         pace = .milliseconds([200, 1_000, 4_000][client.generator.below(3)])
     }

@@ -15,8 +15,8 @@ final class GroupMember: @unchecked Sendable {
 
     let name: String
     let group: String
-    private let places: [TopicPartition]
-    private let client: KafkaClient
+    private let topicPartitions: [TopicPartition]
+    private let client: SimulatedClient
     private let sessions: SessionFetcher
     private var coordinator: Int32?
     private var memberID = ""
@@ -31,11 +31,16 @@ final class GroupMember: @unchecked Sendable {
         .seconds(world.plan.isLong ? 30 : 3)
     }
 
-    init(_ name: String, group: String, reading places: [TopicPartition], in world: ClusterWorld) {
+    init(
+        _ name: String,
+        group: String,
+        reading topicPartitions: [TopicPartition],
+        in world: ClusterWorld
+    ) {
         self.name = name
         self.group = group
-        self.places = places
-        client = KafkaClient(name, in: world)
+        self.topicPartitions = topicPartitions
+        client = SimulatedClient(name, in: world)
         sessions = SessionFetcher(client)
     }
 
@@ -114,7 +119,7 @@ final class GroupMember: @unchecked Sendable {
     private var subscription: ByteSlice {
         var writer = ByteWriter()
         writer.write(Int16(0))
-        let topics = places.map(\.topic).reduce(into: [String]()) {
+        let topics = topicPartitions.map(\.topic).reduce(into: [String]()) {
             if !$0.contains($1) { $0.append($1) }
         }
         writer.write(Int32(topics.count))
@@ -138,8 +143,8 @@ final class GroupMember: @unchecked Sendable {
             request.assignments = members.enumerated().map { index, member in
                 var assignment = SyncGroupRequest.SyncGroupRequestAssignment()
                 assignment.memberId = member
-                let own = places.indices.filter { $0 % members.count == index }
-                assignment.assignment = encode(own.map { places[$0] })
+                let own = topicPartitions.indices.filter { $0 % members.count == index }
+                assignment.assignment = encode(own.map { topicPartitions[$0] })
                 return assignment
             }
         }
@@ -167,14 +172,14 @@ final class GroupMember: @unchecked Sendable {
     /// The member's latest assignment.
     private var own: [TopicPartition] = []
 
-    private func encode(_ places: [TopicPartition]) -> ByteSlice {
+    private func encode(_ topicPartitions: [TopicPartition]) -> ByteSlice {
         var writer = ByteWriter()
         writer.write(Int16(0))
-        writer.write(Int32(places.count))
-        for place in places {
-            Self.write(place.topic, to: &writer)
+        writer.write(Int32(topicPartitions.count))
+        for partition in topicPartitions {
+            Self.write(partition.topic, to: &writer)
             writer.write(Int32(1))
-            writer.write(place.partition)
+            writer.write(partition.partition)
         }
         writer.write(Int32(-1))
         return writer.finishContiguous()
@@ -191,7 +196,7 @@ final class GroupMember: @unchecked Sendable {
                 _ = try reader.readInt32()
                 found.append(TopicPartition(topic: topic, partition: try reader.readInt32()))
             }
-            return found.allSatisfy(places.contains) ? found : nil
+            return found.allSatisfy(topicPartitions.contains) ? found : nil
         } catch {
             return nil
         }
@@ -212,25 +217,25 @@ final class GroupMember: @unchecked Sendable {
             coordinator = nil
             return false
         }
-        for (place, offset) in found {
-            readers.append(PartitionReader(name, client, of: place, from: max(0, offset)))
+        for (partition, offset) in found {
+            readers.append(PartitionReader(name, client, of: partition, from: max(0, offset)))
         }
         return true
     }
 
     private func commit(_ node: Int32) async -> Step {
         var topics: [OffsetCommitRequest.OffsetCommitRequestTopic] = []
-        var written: [(place: TopicPartition, offset: Int64)] = []
+        var written: [(topicPartition: TopicPartition, offset: Int64)] = []
         for reader in readers where client.generator.chance(4, in: 5) {
             var part = OffsetCommitRequest.OffsetCommitRequestPartition()
-            part.partitionIndex = reader.place.partition
+            part.partitionIndex = reader.topicPartition.partition
             part.committedOffset = reader.position
             part.committedMetadata = ""
             var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-            topic.name = reader.place.topic
+            topic.name = reader.topicPartition.topic
             topic.partitions = [part]
             topics.append(topic)
-            written.append((reader.place, reader.position))
+            written.append((reader.topicPartition, reader.position))
         }
         guard !written.isEmpty else { return .stay }
         var request = OffsetCommitRequest()
@@ -238,46 +243,46 @@ final class GroupMember: @unchecked Sendable {
         request.generationIdOrMemberEpoch = generation
         request.memberId = memberID
         request.topics = topics
-        for (place, offset) in written { record(.invoke, place, offset) }
+        for (partition, offset) in written { record(.invoke, partition, offset) }
         guard let response = await client.ask(node, request, version: 7) else {
-            for (place, offset) in written { record(.unknown, place, offset) }
+            for (partition, offset) in written { record(.unknown, partition, offset) }
             return .findCoordinator
         }
         var step = Step.stay
         let codes = response.topics.flatMap { topic in
             topic.partitions.map { (topic.name, $0.partitionIndex, $0.errorCode) }
         }
-        for (place, offset) in written {
-            let code = codes.first { $0.0 == place.topic && $0.1 == place.partition }?.2
-            let next = settle(code, place, offset)
+        for (partition, offset) in written {
+            let code = codes.first { $0.0 == partition.topic && $0.1 == partition.partition }?.2
+            let next = settle(code, partition, offset)
             if next != .stay { step = next }
         }
         return step
     }
 
-    private func settle(_ code: Int16?, _ place: TopicPartition, _ offset: Int64) -> Step {
+    private func settle(_ code: Int16?, _ partition: TopicPartition, _ offset: Int64) -> Step {
         switch code.flatMap(ErrorCode.init(rawValue:)) {
         case .some(.none):
             world.counts.commits += 1
-            record(.ok, place, offset)
+            record(.ok, partition, offset)
             return .stay
         case .illegalGeneration, .unknownMemberId, .rebalanceInProgress,
             .coordinatorLoadInProgress:
-            record(.fail, place, offset)
+            record(.fail, partition, offset)
             if code == ErrorCode.unknownMemberId.rawValue { memberID = "" }
             return .join
         default:
-            record(.unknown, place, offset)
+            record(.unknown, partition, offset)
             return .findCoordinator
         }
     }
 
     private func record(
         _ phase: HistoryEvent.Phase,
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         _ offset: Int64
     ) {
-        world.record(.commit(phase, process: name, group: group, place, offset: offset))
+        world.record(.commit(phase, process: name, group: group, partition, offset: offset))
     }
 
     // MARK: Working
@@ -340,19 +345,19 @@ final class GroupMember: @unchecked Sendable {
 enum CommittedOffsets {
     /// The offsets, -1 where there is none; `nil` if there was no response.
     static func ask(
-        _ client: KafkaClient,
+        _ client: SimulatedClient,
         _ node: Int32,
         group: String,
-        _ places: [TopicPartition],
+        _ topicPartitions: [TopicPartition],
         process: String
     ) async -> [(TopicPartition, Int64)]? {
-        if places.isEmpty { return [] }
+        if topicPartitions.isEmpty { return [] }
         var request = OffsetFetchRequest()
         request.groupId = group
-        request.topics = places.map { place in
+        request.topics = topicPartitions.map { partition in
             var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
-            topic.name = place.topic
-            topic.partitionIndexes = [place.partition]
+            topic.name = partition.topic
+            topic.partitionIndexes = [partition.partition]
             return topic
         }
         client.world.record(.asksCommitted(process: process, group: group))
@@ -362,13 +367,13 @@ enum CommittedOffsets {
         for topic in response.topics {
             for part in topic.partitions {
                 guard part.errorCode == 0 else { return nil }
-                let place = TopicPartition(topic: topic.name, partition: part.partitionIndex)
-                found.append((place, part.committedOffset))
+                let partition = TopicPartition(topic: topic.name, partition: part.partitionIndex)
+                found.append((partition, part.committedOffset))
             }
         }
-        for (place, offset) in found {
+        for (partition, offset) in found {
             client.world.record(
-                .committed(process: process, group: group, place, offset: offset)
+                .committed(process: process, group: group, partition, offset: offset)
             )
         }
         return found

@@ -14,16 +14,16 @@ import Platform
 final class HealthWatcher: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private struct Finding: Hashable {
-        let place: TopicPartition
+        let topicPartition: TopicPartition
         let term: UInt64?
     }
 
     private static let confirmations = 4
 
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private var world: ClusterWorld { client.world }
 
-    init(in world: ClusterWorld) { client = KafkaClient("health", in: world) }
+    init(in world: ClusterWorld) { client = SimulatedClient("health", in: world) }
 
     func run() async {
         while !world.isOver {
@@ -43,8 +43,11 @@ final class HealthWatcher: @unchecked Sendable {
             }
             findings.formIntersection(await unreadable(in: node.image))
         }
-        guard let place = findings.map(\.place).min(), !world.isOver else { return }
-        world.report(.wrongResponse, "node \(node.id) says healthy while \(place) cannot be read")
+        guard let partition = findings.map(\.topicPartition).min(), !world.isOver else { return }
+        world.report(
+            .wrongResponse,
+            "node \(node.id) says healthy while \(partition) cannot be read"
+        )
     }
 
     private func unreadable(in image: MetadataImage) async -> Set<Finding> {
@@ -52,17 +55,25 @@ final class HealthWatcher: @unchecked Sendable {
         var served: Set<TopicPartition> = []
         for node in world.reachableNodes {
             for status in await node.node?.admin.partitions() ?? [] where status.leader == node.id {
-                let place = TopicPartition(topic: status.topic, partition: status.partition)
-                if status.highWatermark ?? 0 >= acknowledged[place] ?? 0 { served.insert(place) }
+                let topicPartition = TopicPartition(
+                    topic: status.topic,
+                    partition: status.partition
+                )
+                if status.highWatermark ?? 0 >= acknowledged[topicPartition] ?? 0 {
+                    served.insert(topicPartition)
+                }
             }
         }
         var findings: Set<Finding> = []
         for topic in image.sortedTopics where !world.isDeleted(topic.name) {
             for partition in topic.partitions {
-                let place = TopicPartition(topic: topic.name, partition: partition.index)
-                guard !served.contains(place) else { continue }
+                let topicPartition = TopicPartition(topic: topic.name, partition: partition.index)
+                guard !served.contains(topicPartition) else { continue }
                 findings.insert(
-                    Finding(place: place, term: world.newestTerm(of: partition.groupID))
+                    Finding(
+                        topicPartition: topicPartition,
+                        term: world.newestTerm(of: partition.groupID)
+                    )
                 )
             }
         }

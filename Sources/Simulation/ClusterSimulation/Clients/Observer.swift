@@ -7,7 +7,7 @@ import Platform
 final class Observer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let node: SimulatedNode
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private struct Mark: Equatable {
         let incarnation: Int
         let low: Int64
@@ -20,7 +20,7 @@ final class Observer: @unchecked Sendable {
 
     init(of node: SimulatedNode, in world: ClusterWorld) {
         self.node = node
-        client = KafkaClient("observer\(node.id)", in: world)
+        client = SimulatedClient("observer\(node.id)", in: world)
         let paces: [Int64] =
             world.plan.isLong ? [2_000, 4_000, 4_000, 4_000] : [50, 400, 4_000, 4_000]
         pace = .milliseconds(paces[client.generator.below(4)])
@@ -40,38 +40,42 @@ final class Observer: @unchecked Sendable {
         else {
             return
         }
-        var places: [TopicPartition] = []
+        var partitions: [TopicPartition] = []
         for topic in response.topics {
             // The undo workload uses names again, and moves log starts back.
             guard let name = topic.name, !name.hasPrefix("__"), !UndoWorkload.owns(name) else {
                 continue
             }
             for partition in topic.partitions {
-                let place = TopicPartition(topic: name, partition: partition.partitionIndex)
-                places.append(place)
+                let topicPartition = TopicPartition(
+                    topic: name,
+                    partition: partition.partitionIndex
+                )
+                partitions.append(topicPartition)
                 guard partition.leaderId == node.id, partition.leaderEpoch >= 0,
-                    leaderEpochs[place] != partition.leaderEpoch
+                    leaderEpochs[topicPartition] != partition.leaderEpoch
                 else { continue }
-                leaderEpochs[place] = partition.leaderEpoch
+                leaderEpochs[topicPartition] = partition.leaderEpoch
                 client.world.counts.leaders += 1
                 client.world.record(
-                    .leader(node: node.id, place, epoch: partition.leaderEpoch)
+                    .leader(node: node.id, topicPartition, epoch: partition.leaderEpoch)
                 )
             }
         }
-        for place in places {
-            guard let found = await ReplicaView.watermarks(client, node.id, place),
+        for topicPartition in partitions {
+            guard let found = await ReplicaView.watermarks(client, node.id, topicPartition),
                 node.incarnation == incarnation
             else { continue }
             let mark = Mark(incarnation: incarnation, low: found.low, high: found.high)
-            guard seen[place] != mark, client.world.staysPut(place, on: node.id) else { continue }
-            seen[place] = mark
+            guard seen[topicPartition] != mark, client.world.staysPut(topicPartition, on: node.id)
+            else { continue }
+            seen[topicPartition] = mark
             client.world.record(
                 .watermark(
                     process: client.name,
                     node: node.id,
                     incarnation: incarnation,
-                    place,
+                    topicPartition,
                     low: found.low,
                     high: found.high
                 )

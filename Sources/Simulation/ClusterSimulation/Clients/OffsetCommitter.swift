@@ -11,8 +11,8 @@ import Platform
 final class OffsetCommitter: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let group: String
-    let place: TopicPartition
-    private let client: KafkaClient
+    let topicPartition: TopicPartition
+    private let client: SimulatedClient
     private let pace: Int64
     private var coordinator: Int32?
     private var offset: Int64 = 0
@@ -22,8 +22,8 @@ final class OffsetCommitter: @unchecked Sendable {
 
     init(_ number: Int, in world: ClusterWorld) {
         group = "s\(number)"
-        client = KafkaClient("committer\(number)", in: world)
-        place = world.places[client.generator.below(world.places.count)]
+        client = SimulatedClient("committer\(number)", in: world)
+        topicPartition = world.topicPartitions[client.generator.below(world.topicPartitions.count)]
         pace = .milliseconds([50, 400, 2_000][client.generator.below(3)])
     }
 
@@ -51,7 +51,7 @@ final class OffsetCommitter: @unchecked Sendable {
 
     private func commit(_ node: Int32) async -> Bool {
         offset += 1
-        let request = OffsetCommitRequest(group: group, [place: offset])
+        let request = OffsetCommitRequest(group: group, [topicPartition: offset])
         record(.invoke)
         let response = await client.ask(node, request, version: 7)
         guard response?.topics.first?.partitions.first?.errorCode == 0 else {
@@ -72,7 +72,7 @@ final class OffsetCommitter: @unchecked Sendable {
                     client,
                     node,
                     group: group,
-                    [place],
+                    [topicPartition],
                     process: client.name
                 ) != nil
             {
@@ -85,7 +85,7 @@ final class OffsetCommitter: @unchecked Sendable {
 
     private func record(_ phase: HistoryEvent.Phase) {
         world.record(
-            .commit(phase, process: client.name, group: group, place, offset: offset)
+            .commit(phase, process: client.name, group: group, topicPartition, offset: offset)
         )
     }
 }

@@ -8,7 +8,7 @@ import Platform
 final class Operator: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
 
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private static let mostPassing = 6
     /// The operator's own short-lived topics.
     private var passing: [(name: String, partitions: Int32)] = []
@@ -19,7 +19,7 @@ final class Operator: @unchecked Sendable {
     private var world: ClusterWorld { client.world }
 
     init(in world: ClusterWorld) {
-        client = KafkaClient("operator", in: world)
+        client = SimulatedClient("operator", in: world)
         pace = .milliseconds([300, 1_000, 4_000, 4_000][client.generator.below(4)])
     }
 
@@ -120,23 +120,23 @@ final class Operator: @unchecked Sendable {
         guard !world.faults.losesNodeData || topic.replicas != 2 else { return }
         var ids = world.nodes.map(\.id)
         ids.shuffle(using: &client.generator)
-        let place = topic.places[client.generator.below(Int(topic.partitions))]
+        let partition = topic.topicPartitions[client.generator.below(Int(topic.partitions))]
         let count = topic.keepsReplicas ? Int(topic.replicas) : 1 + client.generator.below(3)
         let replicas = client.generator.chance(1, in: 6) ? nil : Array(ids.prefix(count))
-        await Self.reassign(place, to: replicas, by: client, in: world)
+        await Self.reassign(partition, to: replicas, by: client, in: world)
     }
 
     static func reassign(
-        _ place: TopicPartition,
+        _ topicPartition: TopicPartition,
         to replicas: [Int32]?,
-        by client: KafkaClient,
+        by client: SimulatedClient,
         in world: ClusterWorld
     ) async {
         var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
-        partition.partitionIndex = place.partition
+        partition.partitionIndex = topicPartition.partition
         partition.replicas = replicas
         var entry = AlterPartitionReassignmentsRequest.ReassignableTopic()
-        entry.name = place.topic
+        entry.name = topicPartition.topic
         entry.partitions = [partition]
         var request = AlterPartitionReassignmentsRequest()
         request.topics = [entry]
@@ -144,7 +144,7 @@ final class Operator: @unchecked Sendable {
         let response = await client.ask(client.controller, request, version: 0)
         let code = response?.responses.first?.partitions.first?.errorCode
         world.narrate(
-            "\(place) is to move to"
+            "\(topicPartition) is to move to"
                 + " \(partition.replicas?.description ?? "where it was"): \(Self.word(for: code))"
         )
         if code == 0 { world.counts.moves += 1 }
@@ -194,12 +194,12 @@ final class Operator: @unchecked Sendable {
 
     /// Deletes some of what has been read.
     private func deleteRecords() async {
-        let places = world.places + world.transactionalPlaces
-        let place = places[client.generator.below(places.count)]
-        guard let leader = await client.leader(of: place) else { return }
+        let partitions = world.topicPartitions + world.transactionalPartitions
+        let partition = partitions[client.generator.below(partitions.count)]
+        guard let leader = await client.leader(of: partition) else { return }
         let offset = Int64(client.generator.below(200))
-        world.deletesRecords(of: place, before: offset)
-        let request = DeleteRecordsRequest(before: [place: offset], timeoutMs: 5_000)
+        world.deletesRecords(of: partition, before: offset)
+        let request = DeleteRecordsRequest(before: [partition: offset], timeoutMs: 5_000)
         _ = await client.ask(leader, request, version: 1)
     }
 }

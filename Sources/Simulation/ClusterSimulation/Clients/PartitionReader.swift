@@ -12,35 +12,40 @@ final class PartitionReader: @unchecked Sendable {
         case nothing
     }
 
-    let place: TopicPartition
+    let topicPartition: TopicPartition
     private let process: String
-    private let client: KafkaClient
+    private let client: SimulatedClient
     let readsCommitted: Bool
     private(set) var position: Int64
     /// The highest value that any node has reported to this reader.
     private(set) var highWatermark: Int64 = 0
 
-    init(_ process: String, _ client: KafkaClient, of place: TopicPartition, from offset: Int64) {
+    init(
+        _ process: String,
+        _ client: SimulatedClient,
+        of topicPartition: TopicPartition,
+        from offset: Int64
+    ) {
         self.process = process
         self.client = client
-        self.place = place
+        self.topicPartition = topicPartition
         position = offset
-        readsCommitted = client.world.isTransactional(place.topic)
-        client.world.record(.assign(process: process, place, offset: offset))
+        readsCommitted = client.world.isTransactional(topicPartition.topic)
+        client.world.record(.assign(process: process, topicPartition, offset: offset))
     }
 
     static func request(
-        _ place: TopicPartition,
+        _ topicPartition: TopicPartition,
         _ offset: Int64,
         waitMilliseconds: Int32,
         maxBytes: Int32 = 1 << 20
     ) -> FetchRequest {
         var part = FetchRequest.FetchPartition()
-        part.partition = place.partition
+        part.partition = topicPartition.partition
         part.fetchOffset = offset
         part.partitionMaxBytes = maxBytes
         var topic = FetchRequest.FetchTopic()
-        topic.topic = place.topic
+        topic.topic = topicPartition.topic
         topic.partitions = [part]
         var request = FetchRequest()
         request.maxWaitMs = waitMilliseconds
@@ -50,12 +55,13 @@ final class PartitionReader: @unchecked Sendable {
         return request
     }
 
-    static func lookup(_ timestamp: Int64, in place: TopicPartition) -> ListOffsetsRequest {
+    static func lookup(_ timestamp: Int64, in topicPartition: TopicPartition) -> ListOffsetsRequest
+    {
         var part = ListOffsetsRequest.ListOffsetsPartition()
-        part.partitionIndex = place.partition
+        part.partitionIndex = topicPartition.partition
         part.timestamp = timestamp
         var topic = ListOffsetsRequest.ListOffsetsTopic()
-        topic.name = place.topic
+        topic.name = topicPartition.topic
         topic.partitions = [part]
         var request = ListOffsetsRequest()
         request.topics = [topic]
@@ -68,13 +74,14 @@ final class PartitionReader: @unchecked Sendable {
         maxBytes: Int32 = 1 << 20,
         at chosen: Int32? = nil
     ) async -> Outcome {
-        let source = if let chosen { Optional(chosen) } else { await client.leader(of: place) }
+        let source =
+            if let chosen { Optional(chosen) } else { await client.leader(of: topicPartition) }
         guard let node = source else {
             await client.pause(upTo: .milliseconds(200))
             return .nothing
         }
         var request = Self.request(
-            place,
+            topicPartition,
             position,
             waitMilliseconds: waitMilliseconds,
             maxBytes: maxBytes
@@ -87,7 +94,7 @@ final class PartitionReader: @unchecked Sendable {
     /// Takes a node's response to a fetch from ``position``; `nil` when there was none.
     func accept(_ part: FetchResponse.PartitionData?, from node: Int32) async -> Outcome {
         guard let part else {
-            client.forgetLeader(of: place)
+            client.forgetLeader(of: topicPartition)
             await client.pause(upTo: .milliseconds(100))
             return .nothing
         }
@@ -97,7 +104,7 @@ final class PartitionReader: @unchecked Sendable {
         case .offsetOutOfRange:
             await lookUpStart(at: node)
         default:
-            client.forgetLeader(of: place)
+            client.forgetLeader(of: topicPartition)
         }
         await client.pause(upTo: .milliseconds(100))
         return .nothing
@@ -129,7 +136,7 @@ final class PartitionReader: @unchecked Sendable {
             } catch {
                 client.world.report(
                     .damagedBatch,
-                    "\(process) read a damaged batch of \(place) at \(position): \(error)"
+                    "\(process) read a damaged batch of \(topicPartition) at \(position): \(error)"
                 )
                 return .nothing
             }
@@ -138,31 +145,31 @@ final class PartitionReader: @unchecked Sendable {
         if readsCommitted, next > max(position, part.lastStableOffset) {
             client.world.report(
                 .wrongResponse,
-                "\(process) read \(place) up to \(next); it is stable up to \(part.lastStableOffset)"
+                "\(process) read \(topicPartition) up to \(next); it is stable up to \(part.lastStableOffset)"
             )
         }
         let isProgress = next > position
         position = next
         guard !entries.isEmpty else { return readsCommitted && isProgress ? .records(0) : .nothing }
-        client.world.record(.poll(process: process, place, entries))
+        client.world.record(.poll(process: process, topicPartition, entries))
         client.world.counts.polled += entries.count
         return .records(entries.count)
     }
 
     /// Skips deleted records; a node that is behind is asked again later.
     private func lookUpStart(at node: Int32) async {
-        let request = Self.lookup(-2, in: place)
+        let request = Self.lookup(-2, in: topicPartition)
         guard let response = await client.ask(node, request, version: 5),
             let found = response.topics.first?.partitions.first, found.errorCode == 0
         else {
-            client.forgetLeader(of: place)
+            client.forgetLeader(of: topicPartition)
             return
         }
         if found.offset > position {
             position = found.offset
-            client.world.record(.assign(process: process, place, offset: position))
+            client.world.record(.assign(process: process, topicPartition, offset: position))
         } else {
-            client.forgetLeader(of: place)
+            client.forgetLeader(of: topicPartition)
         }
     }
 }

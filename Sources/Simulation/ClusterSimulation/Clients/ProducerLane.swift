@@ -28,8 +28,8 @@ final class ProducerLane: @unchecked Sendable {
     }
 
     private let producer: SimulatedProducer
-    let place: TopicPartition
-    private let client: KafkaClient
+    let topicPartition: TopicPartition
+    private let client: SimulatedClient
     private let window: Int
     /// Set for a compacted partition; elsewhere each record has its own key.
     private var keys: ChangelogKeys?
@@ -46,12 +46,12 @@ final class ProducerLane: @unchecked Sendable {
 
     private var world: ClusterWorld { client.world }
 
-    init(_ producer: SimulatedProducer, to place: TopicPartition, window: Int) {
+    init(_ producer: SimulatedProducer, to topicPartition: TopicPartition, window: Int) {
         self.producer = producer
-        self.place = place
+        self.topicPartition = topicPartition
         self.window = window
         client = producer.client
-        keys = producer.client.world.compaction(of: place.topic).map {
+        keys = producer.client.world.compaction(of: topicPartition.topic).map {
             ChangelogKeys(
                 producer: producer.name,
                 sharedKeys: $0.sharedKeys,
@@ -61,11 +61,11 @@ final class ProducerLane: @unchecked Sendable {
     }
 
     var description: String {
-        "\(producer.name) to \(place): \(pending.count) pending, \(inFlight) in flight"
+        "\(producer.name) to \(topicPartition): \(pending.count) pending, \(inFlight) in flight"
     }
 
     private var isEnding: Bool {
-        world.areProducersEnding || world.closedTopics.contains(place.topic)
+        world.areProducersEnding || world.closedTopics.contains(topicPartition.topic)
     }
 
     private var isDone: Bool { isEnding && pending.isEmpty }
@@ -105,12 +105,12 @@ final class ProducerLane: @unchecked Sendable {
 
     /// Finds the leader's connection; switches connections only while nothing is in flight.
     private func findRoute() async {
-        let leader = await client.leader(of: place)
+        let leader = await client.leader(of: topicPartition)
         if let way, way.node == leader, !way.connection.isClosed { return }
         await waitUntil { self.inFlight == 0 }
         way = nil
         guard let leader, let connection = await client.connection(to: leader) else {
-            client.forgetLeader(of: place)
+            client.forgetLeader(of: topicPartition)
             return await client.pause(upTo: .milliseconds(100))
         }
         way = (leader, connection)
@@ -136,8 +136,8 @@ final class ProducerLane: @unchecked Sendable {
                 .sends(
                     process: producer.name,
                     id: id,
-                    topic: place.topic,
-                    partition: place.partition,
+                    topic: topicPartition.topic,
+                    partition: topicPartition.partition,
                     key: key,
                     value: value
                 )
@@ -179,10 +179,19 @@ final class ProducerLane: @unchecked Sendable {
             }
             if producer.acks == .all && offset >= 0 {
                 let end = offset + Int64(batch.ids.count)
-                world.acknowledgedEnds[place] = max(end, world.acknowledgedEnds[place] ?? 0)
+                world.acknowledgedEnds[topicPartition] = max(
+                    end,
+                    world.acknowledgedEnds[topicPartition] ?? 0
+                )
             }
             if producer.acks != .none && offset >= 0 {
-                world.acknowledged(producer, batch.ids[0], batch.records, place, at: offset)
+                world.acknowledged(
+                    producer,
+                    batch.ids[0],
+                    batch.records,
+                    topicPartition,
+                    at: offset
+                )
             }
             pending.removeAll { $0.baseSequence == batch.baseSequence }
         case .known:
@@ -192,7 +201,7 @@ final class ProducerLane: @unchecked Sendable {
             for id in batch.ids { end(.fail, id, -1) }
             pending.removeAll { $0.baseSequence == batch.baseSequence }
         case .retry, .nothing:
-            client.forgetLeader(of: place)
+            client.forgetLeader(of: topicPartition)
             if producer.isIdempotent {
                 mustSendAgain = true
             } else {
@@ -207,7 +216,7 @@ final class ProducerLane: @unchecked Sendable {
                 phase,
                 process: producer.name,
                 id: id,
-                partition: place.partition,
+                partition: topicPartition.partition,
                 offset: offset
             )
         )
@@ -228,9 +237,9 @@ final class ProducerLane: @unchecked Sendable {
             return .nothing
         }
         guard let part = response.responses.first?.partitionResponses.first,
-            part.index == place.partition
+            part.index == topicPartition.partition
         else {
-            world.report(.wrongResponse, "\(producer.name): no response for \(place)")
+            world.report(.wrongResponse, "\(producer.name): no response for \(topicPartition)")
             return .nothing
         }
         return meaning(of: part, batch)
@@ -254,7 +263,7 @@ final class ProducerLane: @unchecked Sendable {
             // Also OUT_OF_ORDER_SEQUENCE_NUMBER behind a refused batch: see `RefusedBatches`.
             world.report(
                 .wrongResponse,
-                "\(producer.name) gets \(error) for \(place) sequence \(batch.baseSequence):"
+                "\(producer.name) gets \(error) for \(topicPartition) sequence \(batch.baseSequence):"
                     + " \(part.errorMessage ?? "no message")"
             )
             return .refused
@@ -280,10 +289,10 @@ final class ProducerLane: @unchecked Sendable {
 
     private func request(for batch: Batch) -> ProduceRequest {
         var part = ProduceRequest.PartitionProduceData()
-        part.index = place.partition
+        part.index = topicPartition.partition
         part.records = ByteRope(batch.records.bytes)
         var topic = ProduceRequest.TopicProduceData()
-        topic.name = place.topic
+        topic.name = topicPartition.topic
         topic.partitionData = [part]
         var request = ProduceRequest()
         request.acks =

@@ -9,12 +9,12 @@ enum ReplicaView {
     ///
     /// A trimmed replica responds only from its `own` start on, and reports the cluster's start.
     static func watermarks(
-        _ client: KafkaClient,
+        _ client: SimulatedClient,
         _ node: Int32,
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         from own: Int64 = 0
     ) async -> (low: Int64, high: Int64)? {
-        var request = PartitionReader.request(place, own, waitMilliseconds: 0, maxBytes: 1)
+        var request = PartitionReader.request(partition, own, waitMilliseconds: 0, maxBytes: 1)
         request.maxBytes = 1
         guard
             let response = await client.ask(node, request, version: 11, within: .seconds(5)),
@@ -30,21 +30,27 @@ enum ReplicaView {
 
     /// All batches of the replica.
     static func batches(
-        _ client: KafkaClient,
+        _ client: SimulatedClient,
         _ node: Int32,
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         from own: Int64 = 0
     ) async -> (low: Int64, high: Int64, batches: [ByteSlice])? {
-        guard let marks = await watermarks(client, node, place, from: own) else { return nil }
+        guard let marks = await watermarks(client, node, partition, from: own) else { return nil }
         var batches: [ByteSlice] = []
         var position = marks.low
         while position < marks.high {
             // A fetch that waits holds a gap back until its deadline.
-            var found = await fetch(client, node, place, from: position, waitMilliseconds: 0)
+            var found = await fetch(client, node, partition, from: position, waitMilliseconds: 0)
             // Without a wait, a fetch from the bucket only begins the download.
             let isLocal = client.world.bucket == nil && client.world.shape.backupStore == nil
             if found?.isEmpty == true, !isLocal {
-                found = await fetch(client, node, place, from: position, waitMilliseconds: 5_000)
+                found = await fetch(
+                    client,
+                    node,
+                    partition,
+                    from: position,
+                    waitMilliseconds: 5_000
+                )
             }
             guard let fetched = found,
                 let next = fetched.last.map({ RecordBatch(committed: $0).nextOffset.rawValue }),
@@ -57,13 +63,13 @@ enum ReplicaView {
     }
 
     private static func fetch(
-        _ client: KafkaClient,
+        _ client: SimulatedClient,
         _ node: Int32,
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         from offset: Int64,
         waitMilliseconds: Int32
     ) async -> [ByteSlice]? {
-        let request = PartitionReader.request(place, offset, waitMilliseconds: waitMilliseconds)
+        let request = PartitionReader.request(partition, offset, waitMilliseconds: waitMilliseconds)
         guard let response = await client.ask(node, request, version: 11),
             let part = response.responses.first?.partitions.first, part.errorCode == 0
         else { return nil }

@@ -12,12 +12,12 @@ final class Restorer: @unchecked Sendable {
     /// A pass ends after this many consecutive fetches without progress.
     private static let maxIdleFetches = 3
 
-    private let place: TopicPartition
-    private let client: KafkaClient
+    private let topicPartition: TopicPartition
+    private let client: SimulatedClient
 
-    init(_ number: Int, of place: TopicPartition, in world: ClusterWorld) {
-        self.place = place
-        client = KafkaClient("restorer\(number)", in: world)
+    init(_ number: Int, of topicPartition: TopicPartition, in world: ClusterWorld) {
+        self.topicPartition = topicPartition
+        client = SimulatedClient("restorer\(number)", in: world)
     }
 
     /// Without a wait, a fetch from the bucket only begins the download.
@@ -33,11 +33,12 @@ final class Restorer: @unchecked Sendable {
     /// Fetches at arbitrary offsets of one node: reading on from the last fetch needs no index.
     private func seek() async {
         let node = client.anyNode
-        guard let marks = await ReplicaView.watermarks(client, node, place), marks.low < marks.high
+        guard let marks = await ReplicaView.watermarks(client, node, topicPartition),
+            marks.low < marks.high
         else { return }
         for _ in 0..<Self.seeks {
             let offset = marks.low + Int64(client.generator.below(Int(marks.high - marks.low)))
-            let reader = PartitionReader(client.name, client, of: place, from: offset)
+            let reader = PartitionReader(client.name, client, of: topicPartition, from: offset)
             guard case .records = await reader.poll(waitMilliseconds: wait, maxBytes: 1, at: node)
             else { return }
         }
@@ -45,8 +46,8 @@ final class Restorer: @unchecked Sendable {
 
     private func restore() async {
         let node = client.anyNode
-        guard let marks = await ReplicaView.watermarks(client, node, place) else { return }
-        let reader = PartitionReader(client.name, client, of: place, from: marks.low)
+        guard let marks = await ReplicaView.watermarks(client, node, topicPartition) else { return }
+        let reader = PartitionReader(client.name, client, of: topicPartition, from: marks.low)
         let source = Source.allCases[client.generator.below(Source.allCases.count)]
         let maxBytes: Int32 = [500, 4_000, 1 << 20][client.generator.below(3)]
         let pace = Int64.milliseconds([1, 50][client.generator.below(2)])

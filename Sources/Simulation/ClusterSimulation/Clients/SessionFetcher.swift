@@ -18,10 +18,10 @@ final class SessionFetcher: @unchecked Sendable {
         let readsCommitted: Bool
     }
 
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private var sessions: [Int32: Session] = [:]
 
-    init(_ client: KafkaClient) { self.client = client }
+    init(_ client: SimulatedClient) { self.client = client }
 
     /// Fetches once for each reader, from the node that is thought to lead its partition.
     func poll(
@@ -31,7 +31,7 @@ final class SessionFetcher: @unchecked Sendable {
     ) async -> PartitionReader.Outcome {
         var fetches: [(target: Target, readers: [PartitionReader])] = []
         for reader in readers {
-            guard let node = await client.leader(of: reader.place) else {
+            guard let node = await client.leader(of: reader.topicPartition) else {
                 await client.pause(upTo: .milliseconds(200))
                 continue
             }
@@ -52,8 +52,10 @@ final class SessionFetcher: @unchecked Sendable {
             request.isolationLevel = target.readsCommitted ? 1 : 0
             let response = await fetch(request, for: readers, maxBytes: maxBytes, at: target.node)
             for reader in readers {
-                let part = response?.responses.filter { $0.topic == reader.place.topic }
-                    .flatMap(\.partitions).first { $0.partitionIndex == reader.place.partition }
+                let part = response?.responses.filter { $0.topic == reader.topicPartition.topic }
+                    .flatMap(\.partitions).first {
+                        $0.partitionIndex == reader.topicPartition.partition
+                    }
                 // A response leaves out a partition of which there is nothing new.
                 if response != nil, part == nil { continue }
                 let found = await reader.accept(part, from: target.node)
@@ -75,20 +77,20 @@ final class SessionFetcher: @unchecked Sendable {
         (request.sessionId, request.sessionEpoch) = (session.id, session.epoch)
         var offsets: [TopicPartition: Int64] = [:]
         for reader in readers {
-            offsets[reader.place] = reader.position
-            guard session.offsets[reader.place] != reader.position else { continue }
+            offsets[reader.topicPartition] = reader.position
+            guard session.offsets[reader.topicPartition] != reader.position else { continue }
             request.topics +=
                 PartitionReader.request(
-                    reader.place,
+                    reader.topicPartition,
                     reader.position,
                     waitMilliseconds: 0,
                     maxBytes: maxBytes
                 ).topics
         }
-        request.forgottenTopicsData = session.offsets.keys.sorted().compactMap { place in
+        request.forgottenTopicsData = session.offsets.keys.sorted().compactMap { partition in
             var topic = FetchRequest.ForgottenTopic()
-            (topic.topic, topic.partitions) = (place.topic, [place.partition])
-            return offsets[place] == nil ? topic : nil
+            (topic.topic, topic.partitions) = (partition.topic, [partition.partition])
+            return offsets[partition] == nil ? topic : nil
         }
         guard let response = await client.ask(node, request, version: 11) else { return nil }
         // A session ends with its connection, and the next fetch opens another.

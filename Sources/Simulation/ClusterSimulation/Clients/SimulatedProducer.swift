@@ -7,7 +7,7 @@ import Platform
 final class SimulatedProducer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let name: String
-    let client: KafkaClient
+    let client: SimulatedClient
     let isIdempotent: Bool
     let acks: HistoryEvent.Acks
     /// The maximum time between two batches of a lane, in nanoseconds.
@@ -22,7 +22,7 @@ final class SimulatedProducer: @unchecked Sendable {
     /// Writes to a few partitions of its choice, or idempotently to all of `assigned`.
     init(_ number: Int, in world: ClusterWorld, assigned: [TopicPartition] = []) {
         name = world.producerName("p\(number)")
-        client = KafkaClient(name, in: world)
+        client = SimulatedClient(name, in: world)
         isIdempotent = !assigned.isEmpty || client.generator.chance(3, in: 5)
         acks =
             isIdempotent
@@ -39,17 +39,19 @@ final class SimulatedProducer: @unchecked Sendable {
         maxValueBytes = [16, 120, 240][client.generator.below(3)]
         timeoutMilliseconds = [100, 1_000, 5_000][client.generator.below(3)]
         let window = isIdempotent ? 1 + client.generator.below(5) : 1 + client.generator.below(2)
-        var places = assigned
+        var partitions = assigned
         for _ in 0...client.generator.below(3) where assigned.isEmpty {
-            let place = world.places[client.generator.below(world.places.count)]
-            if !places.contains(place) { places.append(place) }
+            let partition = world.topicPartitions[
+                client.generator.below(world.topicPartitions.count)
+            ]
+            if !partitions.contains(partition) { partitions.append(partition) }
         }
-        lanes = places.map { ProducerLane(self, to: $0, window: window) }
+        lanes = partitions.map { ProducerLane(self, to: $0, window: window) }
     }
 
     /// Ignores the partitions that have no majority left to acknowledge records.
     var hasEnded: Bool {
-        lanes.allSatisfy { $0.hasEnded || client.world.hasLostMajority($0.place) }
+        lanes.allSatisfy { $0.hasEnded || client.world.hasLostMajority($0.topicPartition) }
     }
 
     func nextID() -> Int {

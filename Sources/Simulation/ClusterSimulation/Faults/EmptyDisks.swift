@@ -13,7 +13,7 @@ import Simulator
 /// returns whole. A damaged survivor is not elected unless an operator asks for that.
 final class EmptyDisks: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
-    private static let place = TopicPartition(topic: "damaged-pair", partition: 0)
+    private static let topicPartition = TopicPartition(topic: "damaged-pair", partition: 0)
     private static let singleTopic = "lost-single"
 
     private let world: ClusterWorld
@@ -43,7 +43,7 @@ final class EmptyDisks: @unchecked Sendable {
     }
 
     private func damageSurvivor() async {
-        let (client, topic) = (KafkaClient("pair", in: world), Self.place.topic)
+        let (client, topic) = (SimulatedClient("pair", in: world), Self.topicPartition.topic)
         guard let survivor = world.nodes.first(where: { $0 !== world.victim }) else { return }
         _ = await write(to: Self.singleTopic, on: [world.victim.id], client)
         if await write(to: topic, on: [survivor.id, world.victim.id], client), !world.isHealed {
@@ -68,7 +68,7 @@ final class EmptyDisks: @unchecked Sendable {
         await delete(Self.singleTopic, client)
     }
 
-    private func delete(_ topic: String, _ client: KafkaClient) async {
+    private func delete(_ topic: String, _ client: SimulatedClient) async {
         let admin = Operator(in: world)
         repeat {
             await admin.delete(topic)
@@ -78,16 +78,17 @@ final class EmptyDisks: @unchecked Sendable {
         await UndoCalls(client: client).purgeAll(ofTopic: topic)
     }
 
-    private func expectNoElection(of survivor: SimulatedNode, _ client: KafkaClient) async {
+    private func expectNoElection(of survivor: SimulatedNode, _ client: SimulatedClient) async {
         while !world.isHealed,
             !world.victim.isUp
                 || client.loop.clock.monotonicNanoseconds < world.victim.startedAt + .seconds(1)
         {
-            if survivor.image.topic(Self.place.topic)?.partitions.first?.assignment.election != nil
+            if survivor.image.topic(Self.topicPartition.topic)?.partitions.first?.assignment
+                .election != nil
             {
                 return world.report(
                     .wrongResponse,
-                    "node \(survivor.id) was elected for \(Self.place) without an acknowledged record"
+                    "node \(survivor.id) was elected for \(Self.topicPartition) without an acknowledged record"
                 )
             }
             await client.pause(upTo: .milliseconds(20))
@@ -95,7 +96,11 @@ final class EmptyDisks: @unchecked Sendable {
     }
 
     /// Creates the topic; whether a record of it was acknowledged.
-    private func write(to name: String, on replicas: [Int32], _ client: KafkaClient) async -> Bool {
+    private func write(
+        to name: String,
+        on replicas: [Int32],
+        _ client: SimulatedClient
+    ) async -> Bool {
         var assignment = CreateTopicsRequest.CreatableReplicaAssignment()
         assignment.brokerIds = replicas
         var creation = CreateTopicsRequest([name], partitions: -1, replicas: -1, timeoutMs: 8_000)

@@ -489,7 +489,7 @@ final class FaultInjector {
 
     private func tearFlush(_ node: SimulatedNode) {
         guard node.isRunning, node.disk.failure == nil else { return }
-        let aimsAtSharedSync = !world.widePlaces.isEmpty && generator.chance(2, in: 3)
+        let aimsAtSharedSync = !world.widePartitions.isEmpty && generator.chance(2, in: 3)
         TornFlushes.arm(node, atSharedSync: aimsAtSharedSync, &generator) { [weak self] in
             self?.narrate($0)
         }

@@ -16,7 +16,7 @@ final class MembershipChanges: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let world: ClusterWorld
     private let guest: SimulatedNode
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private(set) var hasEnded = false
     private(set) var removals = 0
 
@@ -24,7 +24,7 @@ final class MembershipChanges: @unchecked Sendable {
         guard let guest = world.guest else { return nil }
         self.world = world
         self.guest = guest
-        client = KafkaClient("membership", in: world)
+        client = SimulatedClient("membership", in: world)
     }
 
     func run() async {
@@ -59,11 +59,11 @@ final class MembershipChanges: @unchecked Sendable {
     private var someNode: SimulatedNode { world.nodes[client.generator.below(world.nodes.count)] }
 
     private func moveReplicaToGuest() async {
-        let place = world.places[client.generator.below(world.places.count)]
-        guard let topic = someNode.image.topic(place.topic) else { return }
-        let target = topic.partitions[Int(place.partition)].assignment.target
+        let partition = world.topicPartitions[client.generator.below(world.topicPartitions.count)]
+        guard let topic = someNode.image.topic(partition.topic) else { return }
+        let target = topic.partitions[Int(partition.partition)].assignment.target
         guard !target.contains(guest.id) else { return }
-        await reassign(place, to: [guest.id] + target.dropLast())
+        await reassign(partition, to: [guest.id] + target.dropLast())
     }
 
     /// Asks for the removal whether or not it is due: the cluster has to refuse one that is early.
@@ -78,15 +78,15 @@ final class MembershipChanges: @unchecked Sendable {
             for partition in topic.partitions where partition.assignment.target.contains(id) {
                 let kept = partition.assignment.target.filter { $0 != id }
                 let spare = world.nodes.map(\.id).filter { !kept.contains($0) }.prefix(1)
-                let place = TopicPartition(topic: topic.name, partition: partition.index)
-                await reassign(place, to: kept + spare)
+                let topicPartition = TopicPartition(topic: topic.name, partition: partition.index)
+                await reassign(topicPartition, to: kept + spare)
             }
         }
     }
 
-    private func reassign(_ place: TopicPartition, to replicas: [Int32]) async {
-        world.moves(place, to: replicas)
-        await Operator.reassign(place, to: replicas, by: client, in: world)
+    private func reassign(_ partition: TopicPartition, to replicas: [Int32]) async {
+        world.moves(partition, to: replicas)
+        await Operator.reassign(partition, to: replicas, by: client, in: world)
     }
 
     private func checkReplicas() {

@@ -134,14 +134,14 @@ struct ClassicProtocolSession: MemberSession {
             subscribers.append((entry.memberId, topics, owned))
         }
         var assigned: [String: Set<TopicPartition>] = [:]
-        for (turn, place) in member.client.world.places.enumerated() {
-            let candidates = subscribers.filter { $0.topics.contains(place.topic) }
+        for (turn, partition) in member.client.world.topicPartitions.enumerated() {
+            let candidates = subscribers.filter { $0.topics.contains(partition.topic) }
             guard !candidates.isEmpty else { continue }
             let owner = candidates[turn % candidates.count].id
-            if subscribers.contains(where: { $0.id != owner && $0.owned.contains(place) }) {
+            if subscribers.contains(where: { $0.id != owner && $0.owned.contains(partition) }) {
                 continue
             }
-            assigned[owner, default: []].insert(place)
+            assigned[owner, default: []].insert(partition)
         }
         return subscribers.map { subscriber in
             var entry = SyncGroupRequest.SyncGroupRequestAssignment()

@@ -39,7 +39,7 @@ final class GroupWorkload: @unchecked Sendable {
         isCooperative = [.classic, .alternating].contains(protocols) && generator.chance(1, in: 2)
         alternationPeriod = .milliseconds(Int64(1_500 + generator.below(4_000)))
         let internalTopics = protocols == .streams ? [StreamsHeartbeats.repartitionTopic] : []
-        topics = Set(world.places.map(\.topic)).sorted() + internalTopics
+        topics = Set(world.topicPartitions.map(\.topic)).sorted() + internalTopics
         members = (0..<2 + generator.below(3)).map {
             GroupWorkloadMember("\(name)-m\($0)", of: self, in: world)
         }

@@ -33,7 +33,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
     }
 
     let name: String
-    let client: KafkaClient
+    let client: SimulatedClient
     unowned let group: GroupWorkload
     private(set) var subscription: MemberSubscription
     /// The partitions that it believes it owns, even after its lease has ended.
@@ -51,7 +51,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
     init(_ name: String, of group: GroupWorkload, in world: ClusterWorld) {
         self.name = name
         self.group = group
-        let client = KafkaClient(name, in: world)
+        let client = SimulatedClient(name, in: world)
         self.client = client
         // A static member that restarts between the two rounds of a cooperative rebalance starts no
         // second round, in Kafka too.
@@ -191,12 +191,12 @@ final class GroupWorkloadMember: @unchecked Sendable {
         guard !gained.isEmpty else { return }
         narrate("gains \(gained.sorted())")
         guard let coordinator, client.generator.chance(1, in: 3) else { return }
-        let places = world.places.filter(gained.contains)
+        let partitions = world.topicPartitions.filter(gained.contains)
         _ = await CommittedOffsets.ask(
             client,
             coordinator,
             group: group.name,
-            places,
+            partitions,
             process: name
         )
     }
@@ -215,37 +215,41 @@ final class GroupWorkloadMember: @unchecked Sendable {
 
     /// Commits an offset for one partition, which must fail if another member has taken it over.
     private func commit(as session: any MemberSession) async {
-        let places = world.places.filter(owned.contains)
-        guard let epoch = session.epoch, !places.isEmpty else { return }
-        let place = places[client.generator.below(places.count)]
-        let successor = group.ledger.successor(of: name, for: place)
-        guard await commit(place, memberID: session.memberID, epoch: epoch), let successor else {
+        let partitions = world.topicPartitions.filter(owned.contains)
+        guard let epoch = session.epoch, !partitions.isEmpty else { return }
+        let partition = partitions[client.generator.below(partitions.count)]
+        let successor = group.ledger.successor(of: name, for: partition)
+        guard await commit(partition, memberID: session.memberID, epoch: epoch), let successor
+        else {
             return
         }
-        world.report(.twoOwners, "\(name) committed for \(place) after \(successor) took it over")
+        world.report(
+            .twoOwners,
+            "\(name) committed for \(partition) after \(successor) took it over"
+        )
     }
 
     /// Commits in an earlier epoch for a partition that it does not own, which must fail (KIP-1251).
     func commitLate(memberID: String, epoch: Int32) async {
-        let places = world.places.filter { !owned.contains($0) }
-        guard !places.isEmpty else { return }
-        let place = places[client.generator.below(places.count)]
-        guard await commit(place, memberID: memberID, epoch: epoch) else { return }
-        world.report(.twoOwners, "\(name) committed for \(place) in its old epoch \(epoch)")
+        let partitions = world.topicPartitions.filter { !owned.contains($0) }
+        guard !partitions.isEmpty else { return }
+        let partition = partitions[client.generator.below(partitions.count)]
+        guard await commit(partition, memberID: memberID, epoch: epoch) else { return }
+        world.report(.twoOwners, "\(name) committed for \(partition) in its old epoch \(epoch)")
     }
 
     /// Returns whether the commit was acknowledged.
-    private func commit(_ place: TopicPartition, memberID: String, epoch: Int32) async -> Bool {
+    private func commit(_ partition: TopicPartition, memberID: String, epoch: Int32) async -> Bool {
         let offset = group.nextOffset()
-        var request = OffsetCommitRequest(group: group.name, [place: offset])
+        var request = OffsetCommitRequest(group: group.name, [partition: offset])
         (request.memberId, request.generationIdOrMemberEpoch) = (memberID, epoch)
         request.groupInstanceId = instanceID
-        world.record(.commit(.invoke, process: name, group: group.name, place, offset: offset))
+        world.record(.commit(.invoke, process: name, group: group.name, partition, offset: offset))
         var outcome = HistoryEvent.Phase.unknown
         if case .response(let response, _) = await ask(request, version: 9) {
             outcome = Self.outcome(ofCommit: response)
         }
-        world.record(.commit(outcome, process: name, group: group.name, place, offset: offset))
+        world.record(.commit(outcome, process: name, group: group.name, partition, offset: offset))
         if outcome == .ok { world.counts.commits += 1 }
         return outcome == .ok
     }

@@ -10,33 +10,37 @@ struct SiteContent: Sendable {
     var replicas: [TopicPartition: [SiteReader.Replica]] = [:]
     var positions: [SavedState.GroupOffset] = []
 
-    var places: [TopicPartition] { replicas.keys.sorted() }
+    var topicPartitions: [TopicPartition] { replicas.keys.sorted() }
 
     /// The highest log start among the replicas.
-    func start(of place: TopicPartition) -> Int64 {
-        replicas[place]?.map(\.log.offsets.lowerBound).max() ?? 0
+    func start(of partition: TopicPartition) -> Int64 {
+        replicas[partition]?.map(\.log.offsets.lowerBound).max() ?? 0
     }
 
-    func end(of place: TopicPartition) -> Int64 {
-        replicas[place]?.first?.log.offsets.upperBound ?? 0
+    func end(of partition: TopicPartition) -> Int64 {
+        replicas[partition]?.first?.log.offsets.upperBound ?? 0
     }
 
     var events: [HistoryEvent.What] {
-        places.flatMap { place in
-            (replicas[place] ?? []).map { node, log in
+        topicPartitions.flatMap { partition in
+            (replicas[partition] ?? []).map { node, log in
                 let (low, high) = (log.offsets.lowerBound, log.offsets.upperBound)
-                return .replica(node: node, place, low: low, high: high, batches: log.batches)
+                return .replica(node: node, partition, low: low, high: high, batches: log.batches)
             }
         }
     }
 
     /// A checker for each replica of `mirror`.
-    func checkers(of place: TopicPartition, in mirror: Self, _ plan: LinkPlan) -> [MirrorChecker] {
-        zip(replicas[place] ?? [], mirror.replicas[place] ?? []).map {
+    func checkers(
+        of partition: TopicPartition,
+        in mirror: Self,
+        _ plan: LinkPlan
+    ) -> [MirrorChecker] {
+        zip(replicas[partition] ?? [], mirror.replicas[partition] ?? []).map {
             MirrorChecker(
                 source: $0.log,
                 mirror: $1.log,
-                isCompacted: plan.isCompacted(place.topic)
+                isCompacted: plan.isCompacted(partition.topic)
             )
         }
     }
@@ -59,15 +63,17 @@ struct CutOverAudit {
 
     /// The offsets below which the target's records are mirrored ones.
     var ends: [TopicPartition: Int64] {
-        Dictionary(uniqueKeysWithValues: partitions.map { ($0.place, $0.promotion.offset) })
+        Dictionary(
+            uniqueKeysWithValues: partitions.map { ($0.topicPartition, $0.promotion.offset) }
+        )
     }
 
-    private var partitions: [(place: TopicPartition, promotion: MirrorChecker.Promotion)] {
+    private var partitions: [(topicPartition: TopicPartition, promotion: MirrorChecker.Promotion)] {
         topics.flatMap(\.partitions)
     }
 
-    func promotionOffset(of place: TopicPartition) -> Int64? {
-        partitions.first { $0.place == place }?.promotion.offset
+    func promotionOffset(of partition: TopicPartition) -> Int64? {
+        partitions.first { $0.topicPartition == partition }?.promotion.offset
     }
 
     private var movedPositions: [SavedState.GroupOffset] {
@@ -78,30 +84,33 @@ struct CutOverAudit {
 
     func checkPromotions() -> [HistoryViolation] {
         var found: [HistoryViolation] = []
-        for (place, promotion) in partitions {
+        for (partition, promotion) in partitions {
             if let lostSource, promotion.isForced {
                 let (old, new) = (lostSource, source)
                 for (first, second) in zip(
-                    old.checkers(of: place, in: target, plan),
-                    new.checkers(of: place, in: target, plan)
+                    old.checkers(of: partition, in: target, plan),
+                    new.checkers(of: partition, in: target, plan)
                 ) {
                     found += first.checkOneHistory(below: promotion.offset, or: second)
                 }
                 continue
             }
             let knowsEnd = !promotion.isForced || plan.cutOver == .failoverFromIdle
-            for checker in source.checkers(of: place, in: target, plan) {
+            for checker in source.checkers(of: partition, in: target, plan) {
                 found += checker.check(promotion, knowsSourceEnd: knowsEnd)
             }
-            let start = target.start(of: place)
-            if start > max(source.start(of: place), lostSource?.start(of: place) ?? 0),
-                !plan.hasRetention(place.topic)
+            let start = target.start(of: partition)
+            if start > max(source.start(of: partition), lostSource?.start(of: partition) ?? 0),
+                !plan.hasRetention(partition.topic)
             {
-                found.append(.init(.mirrorDiffers, "\(place) starts at \(start), after its source"))
+                found.append(
+                    .init(.mirrorDiffers, "\(partition) starts at \(start), after its source")
+                )
             }
         }
-        for place in source.places where isPlanned && promotionOffset(of: place) == nil {
-            found.append(.init(.wrongPromotion, "\(place) was left behind"))
+        for partition in source.topicPartitions
+        where isPlanned && promotionOffset(of: partition) == nil {
+            found.append(.init(.wrongPromotion, "\(partition) was left behind"))
         }
         return found
     }
@@ -112,7 +121,7 @@ struct CutOverAudit {
             let shown = status["topics"]?.arrayValue?
                 .first { $0["name"]?.stringValue == topic.topic.name }?["promotion"]?["lost"]
             let lost = topic.partitions.reduce(0) {
-                $0 + source.end(of: $1.place) - $1.promotion.offset
+                $0 + source.end(of: $1.topicPartition) - $1.promotion.offset
             }
             guard lostSource == nil || !topic.result.isForced else { return nil }
             let isExact = !topic.result.isForced || plan.cutOver == .failoverFromIdle
@@ -128,7 +137,8 @@ struct CutOverAudit {
         guard lostSource == nil else { return [] }
         return failures.sorted { $0.key < $1.key }.compactMap { topic, reason in
             let hasExpired = partitions.contains {
-                $0.place.topic == topic && source.start(of: $0.place) > $0.promotion.offset
+                $0.topicPartition.topic == topic
+                    && source.start(of: $0.topicPartition) > $0.promotion.offset
             }
             let isReal =
                 reason.contains("has compacted") || reason.contains("dropped its tombstone")
@@ -142,7 +152,7 @@ struct CutOverAudit {
         let consumed = source.positions.filter { plan.movingGroups.contains($0.group) }
         // A restore moves a position up to its log's start.
         let moved = movedPositions.filter {
-            lostSource == nil || $0.offset > source.start(of: $0.place)
+            lostSource == nil || $0.offset > source.start(of: $0.topicPartition)
         }
         return PositionLedger.checkSkips(moved, after: history)
             + (isPlanned ? PositionLedger.checkRepeats(movedPositions, of: consumed) : [])
@@ -159,15 +169,19 @@ struct CutOverAudit {
             CoverageMark.inputsChecked.hit()
         }
         // Retention, a setback and an overtaken copy may lose anything below the source's start.
-        let starts = old.places.map { ($0, max(old.start(of: $0), target.start(of: $0))) }
+        let starts = old.topicPartitions.map { ($0, max(old.start(of: $0), target.start(of: $0))) }
         let mayLoseAny = plan.mayOutrun || lostSource != nil
         return FailoverChecker.checkInputs(
             ending(history, with: old),
             // A group cannot read below the mirror's start.
             positions: movedPositions.map {
-                .init(group: $0.group, $0.place, offset: max($0.offset, target.start(of: $0.place)))
+                .init(
+                    group: $0.group,
+                    $0.topicPartition,
+                    offset: max($0.offset, target.start(of: $0.topicPartition))
+                )
             },
-            logs: target.places.flatMap { target.replicas[$0] ?? [] }.map(\.log),
+            logs: target.topicPartitions.flatMap { target.replicas[$0] ?? [] }.map(\.log),
             ends: ends,
             lostInput: mayLoseAny ? Dictionary(uniqueKeysWithValues: starts) : blindDeletions
         )
@@ -188,9 +202,10 @@ struct CutOverAudit {
     /// failover it is what was mirrored, as after a restore.
     func prehistory(of sourceHistory: [HistoryEvent]) -> [HistoryEvent] {
         guard !isSeamless else { return sourceHistory }
-        let logs = partitions.filter { !plan.unrecordedTopics.contains($0.place.topic) }.map {
-            mirroredLog(of: $0.place, below: $0.promotion.offset)
-        }
+        let logs = partitions.filter { !plan.unrecordedTopics.contains($0.topicPartition.topic) }
+            .map {
+                mirroredLog(of: $0.topicPartition, below: $0.promotion.offset)
+            }
         let compacted = Set(topics.map(\.topic.name).filter(plan.isCompacted))
         let state = SavedState(name: "", requestedAt: 0, writtenAt: 0, logs: logs, offsets: [])
         let commits = movedPositions.flatMap {
@@ -203,8 +218,8 @@ struct CutOverAudit {
     }
 
     /// Each batch from the replica that has cleaned it least.
-    private func mirroredLog(of place: TopicPartition, below end: Int64) -> SavedState.Log {
-        let logs = (target.replicas[place] ?? []).map(\.log)
+    private func mirroredLog(of partition: TopicPartition, below end: Int64) -> SavedState.Log {
+        let logs = (target.replicas[partition] ?? []).map(\.log)
         var fullest: [Int64: RecordBatch] = [:]
         for batch in logs.flatMap(\.batches).map({ RecordBatch(committed: $0) }) {
             let base = batch.baseOffset.rawValue
@@ -214,7 +229,7 @@ struct CutOverAudit {
         }
         let start = logs.map(\.offsets.lowerBound).reduce(end, min)
         let batches = fullest.sorted { $0.key < $1.key }.map(\.value.bytes)
-        return SavedState.Log(place, offsets: start..<end, batches: batches)
+        return SavedState.Log(partition, offsets: start..<end, batches: batches)
     }
 
     /// Checks a history that ends with this content.

@@ -12,7 +12,7 @@ import Platform
 final class EarlyWriter: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private struct Sequence: Hashable {
-        let place: TopicPartition
+        let topicPartition: TopicPartition
         let producerID: Int64
         let first: Int32
     }
@@ -22,7 +22,7 @@ final class EarlyWriter: @unchecked Sendable {
     /// The sequences that this writer may have written itself.
     private var used: Set<Sequence> = []
     private var nextID = 0
-    private(set) var accepted: [(place: TopicPartition, offset: Int64)] = []
+    private(set) var accepted: [(topicPartition: TopicPartition, offset: Int64)] = []
     var isEnding = false
 
     init(on link: LinkOperator) {
@@ -30,28 +30,32 @@ final class EarlyWriter: @unchecked Sendable {
         reader = SiteReader("early-writer", in: link.site.world)
     }
 
-    private var client: KafkaClient { reader.client }
+    private var client: SimulatedClient { reader.client }
     private var world: ClusterWorld { client.world }
 
     func run() async {
         while !isEnding {
-            let places = link.topics.flatMap(\.topic.places).filter(link.site.isRecorded)
-            if let place = places.randomElement(using: &client.generator) { await write(to: place) }
+            let partitions = link.topics.flatMap(\.topic.topicPartitions).filter(
+                link.site.isRecorded
+            )
+            if let partition = partitions.randomElement(using: &client.generator) {
+                await write(to: partition)
+            }
             await client.pause(upTo: .milliseconds(link.released.isEmpty ? 600 : 100))
         }
     }
 
-    func write(to place: TopicPartition) async {
-        guard let leader = await client.leader(of: place) else { return }
-        let model = await lastBatch(of: place, at: leader)
+    func write(to topicPartition: TopicPartition) async {
+        guard let leader = await client.leader(of: topicPartition) else { return }
+        let model = await lastBatch(of: topicPartition, at: leader)
         let ids = nextID..<nextID + Int(model?.recordCount ?? 1)
         nextID = ids.upperBound
         var part = ProduceRequest.PartitionProduceData()
         (part.index, part.records) = (
-            place.partition, ByteRope(batch(ids, like: model, for: place).bytes)
+            topicPartition.partition, ByteRope(batch(ids, like: model, for: topicPartition).bytes)
         )
         var topic = ProduceRequest.TopicProduceData()
-        (topic.name, topic.partitionData) = (place.topic, [part])
+        (topic.name, topic.partitionData) = (topicPartition.topic, [part])
         var request = ProduceRequest()
         (request.acks, request.timeoutMs, request.topicData) = (-1, 1_000, [topic])
         let response = await client.ask(leader, request, version: 9, within: .seconds(2))?
@@ -62,38 +66,38 @@ final class EarlyWriter: @unchecked Sendable {
             case .policyViolation, .notEnoughReplicas: .fail
             default: .unknown
             }
-        if phase != .fail, let model { used.insert(sequence(of: model, in: place)) }
-        if phase == .unknown { client.forgetLeader(of: place) }
+        if phase != .fail, let model { used.insert(sequence(of: model, in: topicPartition)) }
+        if phase == .unknown { client.forgetLeader(of: topicPartition) }
         let base = response?.baseOffset ?? -1
         for (id, offset) in zip(ids, base...) {
-            let partition = place.partition
+            let partition = topicPartition.partition
             world.record(
                 .sent(phase, process: client.name, id: id, partition: partition, offset: offset)
             )
         }
         guard phase == .ok else { return }
-        accepted.append((place, base))
-        if !link.released.contains(place.topic) {
+        accepted.append((topicPartition, base))
+        if !link.released.contains(topicPartition.topic) {
             world.report(
                 .wrongPromotion,
-                "\(place) is a mirror, and took a write at offset \(base)"
+                "\(topicPartition) is a mirror, and took a write at offset \(base)"
             )
         }
     }
 
-    private func sequence(of batch: RecordBatch, in place: TopicPartition) -> Sequence {
-        Sequence(place: place, producerID: batch.producerID, first: batch.baseSequence)
+    private func sequence(of batch: RecordBatch, in partition: TopicPartition) -> Sequence {
+        Sequence(topicPartition: partition, producerID: batch.producerID, first: batch.baseSequence)
     }
 
     /// `nil` unless it is an idempotent producer's, and not imitated yet.
-    private func lastBatch(of place: TopicPartition, at leader: Int32) async -> RecordBatch? {
-        guard let end = await reader.end(of: place), end > 0 else { return nil }
-        let request = PartitionReader.request(place, end - 1, waitMilliseconds: 0, maxBytes: 1)
+    private func lastBatch(of partition: TopicPartition, at leader: Int32) async -> RecordBatch? {
+        guard let end = await reader.end(of: partition), end > 0 else { return nil }
+        let request = PartitionReader.request(partition, end - 1, waitMilliseconds: 0, maxBytes: 1)
         let response = await client.ask(leader, request, version: 11, within: .seconds(2))
         guard let records = response?.responses.first?.partitions.first?.records?.joined(),
             let batch = ReplicaView.split(records).first.map({ RecordBatch(committed: $0) }),
             batch.hasProducer, !batch.isTransactional, batch.recordCount > batch.lastOffsetDelta,
-            !used.contains(sequence(of: batch, in: place))
+            !used.contains(sequence(of: batch, in: partition))
         else { return nil }
         return batch
     }
@@ -101,7 +105,7 @@ final class EarlyWriter: @unchecked Sendable {
     private func batch(
         _ ids: Range<Int>,
         like model: RecordBatch?,
-        for place: TopicPartition
+        for partition: TopicPartition
     ) -> RecordBatch {
         var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)
         if let model {
@@ -116,8 +120,8 @@ final class EarlyWriter: @unchecked Sendable {
                 .sends(
                     process: client.name,
                     id: id,
-                    topic: place.topic,
-                    partition: place.partition,
+                    topic: partition.topic,
+                    partition: partition.partition,
                     key: text,
                     value: text
                 )

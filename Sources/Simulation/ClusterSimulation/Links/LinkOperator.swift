@@ -18,7 +18,7 @@ final class LinkOperator: @unchecked Sendable {
 
     let site: LinkSite
     private let source: LinkSite
-    private let client: KafkaClient
+    private let client: SimulatedClient
     /// The topics whose promotion has been asked for.
     private(set) var released: Set<String> = []
     /// By topic, the first reason that was seen.
@@ -31,7 +31,7 @@ final class LinkOperator: @unchecked Sendable {
     init(on site: LinkSite, from source: LinkSite) {
         self.site = site
         self.source = source
-        client = KafkaClient("link-operator", in: site.world)
+        client = SimulatedClient("link-operator", in: site.world)
     }
 
     private var world: ClusterWorld { site.world }
@@ -231,16 +231,16 @@ struct PromotedTopic: Sendable {
         (topic, sourceTopicID, self.result) = (known.topic, known.mirror.sourceTopicID, result)
     }
 
-    var partitions: [(place: TopicPartition, promotion: MirrorChecker.Promotion)] {
-        zip(topic.places, result.partitions).map { place, partition in
-            let aborted = result.aborted.filter { $0.partition == place.partition }
+    var partitions: [(topicPartition: TopicPartition, promotion: MirrorChecker.Promotion)] {
+        zip(topic.topicPartitions, result.partitions).map { topicPartition, partition in
+            let aborted = result.aborted.filter { $0.partition == topicPartition.partition }
             let promotion = MirrorChecker.Promotion(
                 offset: partition.offset,
                 sourceEnd: partition.sourceEnd,
                 aborted: Dictionary(aborted.map { ($0.producerID, $0.firstOffset) }) { $1 },
                 isForced: result.isForced
             )
-            return (place, promotion)
+            return (topicPartition, promotion)
         }
     }
 }

@@ -80,7 +80,7 @@ struct LinkPlan {
     /// By topic.
     private(set) var configs: [String: [CompactionPlan.Config]] = [:]
     /// Each has one member, so that its commits only go forward.
-    private(set) var groups: [(name: String, places: [TopicPartition])] = []
+    private(set) var groups: [(name: String, topicPartitions: [TopicPartition])] = []
 
     init(_ given: ClusterPlan) {
         simulation = Simulation(seed: given.seed)
@@ -124,7 +124,9 @@ struct LinkPlan {
     }
 
     /// The partitions that no transaction writes to.
-    var plainPlaces: [TopicPartition] { topics.filter { !$0.isTransactional }.flatMap(\.places) }
+    var plainPartitions: [TopicPartition] {
+        topics.filter { !$0.isTransactional }.flatMap(\.topicPartitions)
+    }
 
     /// The groups that move to the target, and go on there.
     var movingGroups: [String] { groups.map(\.name) + transactionalGroups }
@@ -210,12 +212,12 @@ struct LinkPlan {
             )
         }
         for topic in topics { configs[topic.name] = drawConfigs(of: topic, &generator) }
-        let places = topics.flatMap(\.places)
+        let partitions = topics.flatMap(\.topicPartitions)
         for index in (transactions?.applications ?? []).indices {
-            transactions?.applications[index].input = places[generator.below(places.count)]
+            transactions?.applications[index].input = partitions[generator.below(partitions.count)]
         }
         groups = (0...generator.below(2)).map {
-            ("g\($0)", places.shuffled(using: &generator).prefix(3).sorted())
+            ("g\($0)", partitions.shuffled(using: &generator).prefix(3).sorted())
         }
     }
 

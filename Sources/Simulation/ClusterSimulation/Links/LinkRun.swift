@@ -163,8 +163,8 @@ package final class LinkRun: @unchecked Sendable {
             target.start { await self.writer.run() },
             target.start { await self.watcher.watchPositions() },
         ]
-        for place in plan.topics.flatMap(\.places) {
-            target.start { await self.watcher.consume(place) }
+        for partition in plan.topics.flatMap(\.topicPartitions) {
+            target.start { await self.watcher.consume(partition) }
         }
         beginFaults()
         pass(.seconds(plan.run.seconds))
@@ -227,7 +227,7 @@ package final class LinkRun: @unchecked Sendable {
         // It ends the transactions and the locks that the backup has.
         try source.stopClients(settlingJobs: false)
         try source.perform("other records are written") { [plan, target] in
-            await setback.writeOtherRecords(to: plan.plainPlaces, past: target)
+            await setback.writeOtherRecords(to: plan.plainPartitions, past: target)
         }
         between.heal()
         try target.perform("the link is resumed") { await self.link.resume() }
@@ -307,11 +307,14 @@ package final class LinkRun: @unchecked Sendable {
         world.add(audit.checkInputs(of: history, blindDeletions: changes.blindDeletions))
         world.add(try compareStates(after: audit))
         for position in mirrored.positions {
-            watcher.see(position, end: audit.promotionOffset(of: position.place))
+            watcher.see(position, end: audit.promotionOffset(of: position.topicPartition))
         }
-        for (place, offset) in writer.accepted
-        where offset < audit.promotionOffset(of: place) ?? .max {
-            world.report(.wrongPromotion, "\(place) took a write at \(offset), among its source's")
+        for (partition, offset) in writer.accepted
+        where offset < audit.promotionOffset(of: partition) ?? .max {
+            world.report(
+                .wrongPromotion,
+                "\(partition) took a write at \(offset), among its source's"
+            )
         }
         // Until the cut-over, a mirror is one more replica of its source.
         let reads = world.history.filter {
@@ -411,9 +414,11 @@ package final class LinkRun: @unchecked Sendable {
         }
         let (reader, writer) = (SiteReader("auditor", in: world), EarlyWriter(on: back))
         let wanted = content.positions.filter { plan.movingGroups.contains($0.group) }
-        let places = content.places.filter { names.contains($0.topic) }
+        let partitions = content.topicPartitions.filter { names.contains($0.topic) }
         try source.perform("the positions follow back") { [source, groups = plan.movingGroups] in
-            for place in places where source.isRecorded(place) { await writer.write(to: place) }
+            for partition in partitions where source.isRecorded(partition) {
+                await writer.write(to: partition)
+            }
             while !PositionLedger.checkRepeats(await reader.allPositions(of: groups), of: wanted)
                 .isEmpty
             {
@@ -421,13 +426,13 @@ package final class LinkRun: @unchecked Sendable {
             }
         }
         let mirrored = try source.read(topics: names)
-        for place in places {
-            for checker in content.checkers(of: place, in: mirrored, plan) {
-                world.add(checker.checkBatches(below: content.end(of: place)))
+        for partition in partitions {
+            for checker in content.checkers(of: partition, in: mirrored, plan) {
+                world.add(checker.checkBatches(below: content.end(of: partition)))
             }
         }
         for position in mirrored.positions where plan.movingGroups.contains(position.group) {
-            watcher.see(position, end: content.end(of: position.place))
+            watcher.see(position, end: content.end(of: position.topicPartition))
         }
     }
 

@@ -38,8 +38,8 @@ final class LinkSite: @unchecked Sendable {
     }
 
     /// Whether the partition's records are part of the history.
-    func isRecorded(_ place: TopicPartition) -> Bool {
-        !plan.unrecordedTopics.contains(place.topic)
+    func isRecorded(_ partition: TopicPartition) -> Bool {
+        !plan.unrecordedTopics.contains(partition.topic)
     }
 
     // MARK: Running the simulation
@@ -106,10 +106,10 @@ final class LinkSite: @unchecked Sendable {
 
     func startClients() {
         world.finalEnds = [:]
-        for assigned in [[], [], world.places] { _ = startProducer(assigned: assigned) }
+        for assigned in [[], [], world.topicPartitions] { _ = startProducer(assigned: assigned) }
         members = plan.groups.map {
             let name = world.producerName("\($0.name)-member")
-            return GroupMember(name, group: $0.name, reading: $0.places, in: world)
+            return GroupMember(name, group: $0.name, reading: $0.topicPartitions, in: world)
         }
         for member in members { start { await member.run() } }
         transactions = TransactionWorkload(in: world)
@@ -120,7 +120,7 @@ final class LinkSite: @unchecked Sendable {
 
     /// They read every partition from its start, until the clients have stopped.
     func startConsumers() {
-        consumers = plan.topics.flatMap(\.places).enumerated().map {
+        consumers = plan.topics.flatMap(\.topicPartitions).enumerated().map {
             AssignedConsumer($0.offset, of: $0.element, in: world)
         }
         for consumer in consumers { start { await consumer.run() } }
@@ -145,9 +145,9 @@ final class LinkSite: @unchecked Sendable {
         try perform("offsets are read") { [world, plan = plan.groups] in
             await transactions.readOffsets()
             let reader = RetryingClient("last-reader", requestTimeout: .seconds(3), in: world)
-            for (group, places) in plan {
-                for place in places {
-                    while await reader.stableOffset(group: group, of: place) == nil {}
+            for (group, partitions) in plan {
+                for partition in partitions {
+                    while await reader.stableOffset(group: group, of: partition) == nil {}
                 }
             }
         }
@@ -191,9 +191,9 @@ final class LinkSite: @unchecked Sendable {
             lines.append("\(image.acls.all.map { "\($0)" }.sorted())")
             for topic in topics {
                 lines.append("\(topic.name) \(topic.configs.sorted { $0.key < $1.key })")
-                for place in topic.places {
-                    let end = await reader.retry { await reader.end(of: place) }
-                    lines.append("\(place) ends at \(end)")
+                for partition in topic.topicPartitions {
+                    let end = await reader.retry { await reader.end(of: partition) }
+                    lines.append("\(partition) ends at \(end)")
                 }
             }
             return lines

@@ -31,16 +31,16 @@ final class MirrorWatcher: @unchecked Sendable {
 
     func stopConsumers() { cutOverAt = cutOverAt ?? world.simulation.clock.monotonicNanoseconds }
 
-    func consume(_ place: TopicPartition) async {
+    func consume(_ partition: TopicPartition) async {
         let (ours, theirs) = (
             SiteReader(Self.consumer, in: world), SiteReader(Self.consumer, in: source.world)
         )
         // A copy that begins late has a gap below the source's start, until its own start follows.
         _ = await ours.retry {
-            await ours.end(of: place).flatMap { $0 > 0 || cutOverAt != nil ? $0 : nil }
+            await ours.end(of: partition).flatMap { $0 > 0 || cutOverAt != nil ? $0 : nil }
         }
-        let start = await theirs.retry { await theirs.start(of: place) }
-        let reader = PartitionReader(Self.consumer, ours.client, of: place, from: start)
+        let start = await theirs.retry { await theirs.start(of: partition) }
+        let reader = PartitionReader(Self.consumer, ours.client, of: partition, from: start)
         while cutOverAt == nil {
             _ = await reader.poll(waitMilliseconds: 500)
             await ours.client.pause(upTo: .milliseconds(400))
@@ -53,10 +53,10 @@ final class MirrorWatcher: @unchecked Sendable {
         while !isEnding {
             let group = groups[reader.client.generator.below(groups.count)]
             for position in await reader.positions(of: group) ?? [] {
-                var end = await reader.end(of: position.place)
+                var end = await reader.end(of: position.topicPartition)
                 // A deposed leader knows less than another replica.
                 if let reported = end, reported < position.offset {
-                    end = await reader.watermarks(of: position.place)?.map(\.high).reduce(
+                    end = await reader.watermarks(of: position.topicPartition)?.map(\.high).reduce(
                         reported,
                         max
                     )
@@ -103,14 +103,14 @@ final class MirrorWatcher: @unchecked Sendable {
             else { return "\(name) is not mirrored" }
             guard mirror.mirror.isReadOnly else { continue }
             guard mirror.isFetched else { return "\(name) is not fetched" }
-            for place in topic.places {
-                guard let wanted = await theirs.watermarks(of: place),
-                    let found = await ours.watermarks(of: place)
-                else { return "\(place) lacks a replica" }
+            for partition in topic.topicPartitions {
+                guard let wanted = await theirs.watermarks(of: partition),
+                    let found = await ours.watermarks(of: partition)
+                else { return "\(partition) lacks a replica" }
                 // Retention moves the start of each of the source's replicas by itself.
                 let (start, end) = (wanted.map(\.low).min() ?? 0, wanted.map(\.high).max())
                 guard found.allSatisfy({ $0.low >= start && $0.high == end }) else {
-                    return "\(place) has \(found), and at the source \(wanted)"
+                    return "\(partition) has \(found), and at the source \(wanted)"
                 }
             }
         }

@@ -12,14 +12,14 @@ final class RuleChanges: @unchecked Sendable {
     private static let users = ["alice", "bob"]
 
     private let source: LinkSite
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private var passwords = 0
     /// The ACLs that ``fence(_:)`` has set, which must stay on the source.
     private(set) var fenceAcls: Set<AclBinding> = []
 
     init(at source: LinkSite) {
         self.source = source
-        client = KafkaClient("rule-admin", in: source.world)
+        client = SimulatedClient("rule-admin", in: source.world)
     }
 
     func run() async {

@@ -77,11 +77,11 @@ struct SiteState {
     /// A position beyond the end stands for that end.
     private mutating func addPositions(by reader: SiteReader) async {
         for position in await reader.allPositions(of: plan.allGroups) {
-            let end = await reader.retry { await reader.end(of: position.place) }
+            let end = await reader.retry { await reader.end(of: position.topicPartition) }
             set(
                 .positions,
                 position.group,
-                "\(position.place)",
+                "\(position.topicPartition)",
                 .position(min(position.offset, end))
             )
         }

@@ -24,8 +24,8 @@ final class SourceChanges: @unchecked Sendable {
     private var world: ClusterWorld { source.world }
 
     /// The partitions that are not compacted; DeleteRecords refuses the others.
-    private var deletablePlaces: [TopicPartition] {
-        plan.topics.filter { $0.compaction == nil }.flatMap(\.places)
+    private var deletablePartitions: [TopicPartition] {
+        plan.topics.filter { $0.compaction == nil }.flatMap(\.topicPartitions)
     }
 
     func createTopics() async {
@@ -37,7 +37,7 @@ final class SourceChanges: @unchecked Sendable {
     /// The target has the name first.
     func createTakenTopic(on site: LinkSite) async {
         guard plan.hasNameConflict else { return }
-        let (admin, client) = (Operator(in: site.world), KafkaClient("admin", in: site.world))
+        let (admin, client) = (Operator(in: site.world), SimulatedClient("admin", in: site.world))
         if site === source { await client.pause(upTo: .seconds(plan.run.seconds)) }
         while !(await admin.create(LinkPlan.takenTopic, 1, replicas: 3, configs: [])) {
             await client.pause(upTo: .milliseconds(200))
@@ -54,13 +54,13 @@ final class SourceChanges: @unchecked Sendable {
     func changeShareGroupAtTimes() async {
         let (admin, reader) = (Operator(in: world), SiteReader("group-admin", in: world))
         let (client, group) = (reader.client, LinkPlan.idleShareGroup)
-        let place = TopicPartition(topic: SharePlan.queue, partition: 0)
+        let partition = TopicPartition(topic: SharePlan.queue, partition: 0)
         while world.shares != nil, !world.areProducersEnding {
             let limit = ("share.delivery.count.limit", "\(2 + client.generator.below(8))")
             _ = await admin.configure(.group, group, [limit])
-            let end = await reader.end(of: place) ?? 0
+            let end = await reader.end(of: partition) ?? 0
             let start = Int64(client.generator.below(Int(end) + 1))
-            let request = AlterShareGroupOffsetsRequest(group: group, starts: [place: start])
+            let request = AlterShareGroupOffsetsRequest(group: group, starts: [partition: start])
             _ = await reader.requests.send(
                 request,
                 version: 0,
@@ -82,7 +82,7 @@ final class SourceChanges: @unchecked Sendable {
 
     /// Creates the late topic, writes to it and grows it; some runs then promote it alone.
     func addLateTopic() async {
-        let (client, name) = (KafkaClient("late-admin", in: world), LinkPlan.lateTopic)
+        let (client, name) = (SimulatedClient("late-admin", in: world), LinkPlan.lateTopic)
         let step = Int64.seconds(plan.run.seconds) / 2
         func startProducer(_ partition: Int32) -> SimulatedProducer {
             source.startProducer(assigned: [TopicPartition(topic: name, partition: partition)])
@@ -107,11 +107,11 @@ final class SourceChanges: @unchecked Sendable {
     /// Deletes up to half of a partition, with whatever a link lacks of it.
     func deleteSomeRecords() async {
         let reader = SiteReader("deleter", in: world)
-        guard let place = deletablePlaces.randomElement(using: &reader.client.generator),
-            let end = await reader.end(of: place)
+        guard let partition = deletablePartitions.randomElement(using: &reader.client.generator),
+            let end = await reader.end(of: partition)
         else { return }
-        blindDeletions[place] = max(end / 2, blindDeletions[place] ?? 0)
-        _ = await reader.deleteRecords(of: place, before: end / 2)
+        blindDeletions[partition] = max(end / 2, blindDeletions[partition] ?? 0)
+        _ = await reader.deleteRecords(of: partition, before: end / 2)
     }
 
     /// Deletes records now and then; only mirrored ones, unless the source may outrun the link.
@@ -119,34 +119,34 @@ final class SourceChanges: @unchecked Sendable {
         let reader = SiteReader("deleter", in: world)
         let limiter = plan.mayOutrun ? reader : SiteReader("deleter", in: link.site.world)
         let inputs = (plan.transactions?.applications ?? []).filter(\.consumes).map(\.input)
-        let purged = deletablePlaces.filter(inputs.contains)
+        let purged = deletablePartitions.filter(inputs.contains)
         let purgesInput = !purged.isEmpty && reader.client.generator.chance(1, in: 2)
-        let places = purgesInput ? purged : deletablePlaces
+        let partitions = purgesInput ? purged : deletablePartitions
         while !world.areProducersEnding {
             await reader.client.pause(upTo: .milliseconds(400))
             guard purgesInput || reader.client.generator.chance(1, in: 5),
                 link.released.isSubset(of: [LinkPlan.lateTopic]),
-                let place = places.randomElement(using: &reader.client.generator),
-                let end = await limiter.end(of: place)
+                let partition = partitions.randomElement(using: &reader.client.generator),
+                let end = await limiter.end(of: partition)
             else { continue }
             var offset = Int64(reader.client.generator.below(Int(end) + 1))
-            if purgesInput, let processed = await processedEnd(of: place, by: reader) {
+            if purgesInput, let processed = await processedEnd(of: partition, by: reader) {
                 offset = min(end, processed)
             } else {
-                blindDeletions[place] = max(offset, blindDeletions[place] ?? 0)
+                blindDeletions[partition] = max(offset, blindDeletions[partition] ?? 0)
             }
-            _ = await reader.deleteRecords(of: place, before: offset)
+            _ = await reader.deleteRecords(of: partition, before: offset)
         }
     }
 
     /// What Kafka Streams would delete; `nil` if no application reads the partition.
-    private func processedEnd(of place: TopicPartition, by reader: SiteReader) async -> Int64? {
+    private func processedEnd(of partition: TopicPartition, by reader: SiteReader) async -> Int64? {
         var offsets: [Int64] = []
         for (group, application) in zip(
             plan.transactionalGroups,
             plan.transactions?.applications ?? []
         )
-        where application.consumes && application.input == place {
+        where application.consumes && application.input == partition {
             offsets.append(await reader.positions(of: group)?.first?.offset ?? 0)
         }
         return offsets.min()
@@ -155,7 +155,7 @@ final class SourceChanges: @unchecked Sendable {
     func commitAnyOffsets(of group: String) async {
         let requests = RetryingClient("roamer", requestTimeout: .seconds(2), in: world)
         while !world.areGroupsEnding {
-            let end = Int(world.acknowledgedEnds[plan.plainPlaces[0]] ?? 0)
+            let end = Int(world.acknowledgedEnds[plan.plainPartitions[0]] ?? 0)
             // The trial group stays behind what its job commits on the mirror.
             let limit = group == LinkPlan.trialGroup ? end / 2 + 1 : 2 * end + 10
             await commit(Int64(requests.client.generator.below(limit)), of: group, via: requests)
@@ -168,7 +168,7 @@ final class SourceChanges: @unchecked Sendable {
         let reader = SiteReader("trial-job", in: link.site.world)
         for _ in 0...reader.client.generator.below(2) where plan.hasTrial {
             await reader.client.pause(upTo: .seconds(plan.run.seconds) / 2)
-            guard let end = await reader.end(of: plan.plainPlaces[0]),
+            guard let end = await reader.end(of: plan.plainPartitions[0]),
                 await commit(end, of: LinkPlan.trialGroup, via: reader.requests)
             else { continue }
             CoverageMark.trialCommitted.hit()
@@ -181,8 +181,8 @@ final class SourceChanges: @unchecked Sendable {
         of group: String,
         via requests: RetryingClient
     ) async -> Bool {
-        let place = plan.plainPlaces[0]
-        let request = OffsetCommitRequest(group: group, [place: offset])
+        let partition = plan.plainPartitions[0]
+        let request = OffsetCommitRequest(group: group, [partition: offset])
         let outcome = await requests.send(
             request,
             version: 7,

@@ -98,16 +98,16 @@ final class SourceSetback: @unchecked Sendable {
     }
 
     /// Most logs get a batch boundary at their mirror's end, so that a fetch there fits.
-    func writeOtherRecords(to places: [TopicPartition], past mirror: LinkSite) async {
+    func writeOtherRecords(to partitions: [TopicPartition], past mirror: LinkSite) async {
         let (theirs, ours) = (
             SiteReader("after-setback", in: world), SiteReader("lag", in: mirror.world)
         )
-        for place in places where theirs.client.generator.chance(3, in: 4) {
-            let goal = await ours.retry { await ours.end(of: place) }
-            var end = await theirs.retry { await theirs.end(of: place) }
+        for partition in partitions where theirs.client.generator.chance(3, in: 4) {
+            let goal = await ours.retry { await ours.end(of: partition) }
+            var end = await theirs.retry { await theirs.end(of: partition) }
             while end <= goal {
-                await theirs.write(min(max(1, goal - end), Self.maxBatchRecords), to: place)
-                end = await theirs.retry { await theirs.end(of: place) }
+                await theirs.write(min(max(1, goal - end), Self.maxBatchRecords), to: partition)
+                end = await theirs.retry { await theirs.end(of: partition) }
             }
         }
     }

@@ -85,15 +85,15 @@ final class AuditedBucket: @unchecked Sendable {
     }
 
     private func add(_ root: RecoveryPoint, of world: ClusterWorld) throws(MalformedBytes) {
-        let place = points.lastIndex { $0.root.id < root.id }.map { $0 + 1 } ?? 0
-        let earlier = points[..<place].last { $0.root.id.incarnation == root.id.incarnation }
+        let index = points.lastIndex { $0.root.id < root.id }.map { $0 + 1 } ?? 0
+        let earlier = points[..<index].last { $0.root.id.incarnation == root.id.incarnation }
         let point = try WrittenPoint(
             root,
             in: store.objects,
             requestedAt: max(earlier?.requestedAt ?? 0, world.eventCount(before: root.time)),
             writtenAt: world.history.count
         )
-        points.insert(point, at: place)
+        points.insert(point, at: index)
         world.narrate(
             "recovery point \(root.id) is written, and keeps \(root.predecessors.suffix(4))"
         )

@@ -177,18 +177,18 @@ final class BackupWorkload: @unchecked Sendable {
 
     /// A point has all records of a tiered topic that nobody has deleted.
     private func checkStarts(of point: WrittenPoint) {
-        for (place, manifest) in point.manifests.sorted(by: { $0.key < $1.key }) {
+        for (partition, manifest) in point.manifests.sorted(by: { $0.key < $1.key }) {
             let isTiered = world.topics.contains {
-                $0.name == place.topic && $0.tiering?.course == .fromCreation
+                $0.name == partition.topic && $0.tiering?.course == .fromCreation
             }
             let lastGap = manifest.extents.last { $0.content == nil }
             let start = (lastGap?.offsets.upperBound ?? manifest.offsets.lowerBound).rawValue
-            guard isTiered || manifest.isComplete, let latest = world.latestStart(of: place),
+            guard isTiered || manifest.isComplete, let latest = world.latestStart(of: partition),
                 start > latest
             else { continue }
             world.report(
                 .acknowledgedRecordLost,
-                "recovery point \(point.root.id) has \(place) from \(start), and nothing deleted"
+                "recovery point \(point.root.id) has \(partition) from \(start), and nothing deleted"
                     + " records from \(latest) on"
             )
         }
@@ -239,7 +239,7 @@ final class BackupWorkload: @unchecked Sendable {
     /// Acts keep objects that no point names; with a short `undo.retention.ms` they expire instead.
     private func purgeActs() -> Bool {
         guard world.shape.undoRetention == nil || world.clocks == .jumped else { return true }
-        let (calls, isDone) = (UndoCalls(client: KafkaClient("purger", in: world)), Flag())
+        let (calls, isDone) = (UndoCalls(client: SimulatedClient("purger", in: world)), Flag())
         Task(executorPreference: world.clients.loops[0]) {
             await calls.purgeAll()
             isDone.isSet = true

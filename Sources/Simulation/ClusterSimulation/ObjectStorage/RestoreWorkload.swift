@@ -23,9 +23,13 @@ final class RestoreWorkload: @unchecked Sendable {
         self.world = world
         point = origin.point
         offsets = origin.state.offsets.filter { saved in
-            world.topics.contains { $0.name == saved.place.topic }
+            world.topics.contains { $0.name == saved.topicPartition.topic }
         }
-        auditor = RetryingClient("restore-auditor", requestTimeout: KafkaClient.timeout, in: world)
+        auditor = RetryingClient(
+            "restore-auditor",
+            requestTimeout: SimulatedClient.timeout,
+            in: world
+        )
     }
 
     /// Runs `chronik-server restore` on each machine, some of which then lose their power.
@@ -85,7 +89,7 @@ final class RestoreWorkload: @unchecked Sendable {
     /// Asks for each saved offset as soon as possible; the history's rules judge the responses.
     private func readOffsets() async {
         for saved in offsets {
-            while await auditor.stableOffset(group: saved.group, of: saved.place) == nil {
+            while await auditor.stableOffset(group: saved.group, of: saved.topicPartition) == nil {
                 await auditor.client.pause(upTo: .milliseconds(200))
             }
         }

@@ -18,20 +18,20 @@ struct TieringProbe {
         let began = world.simulation.clock.monotonicNanoseconds
         Task(executorPreference: loop) {
             let replicas = await admin.storageOfReplicas()
-            for place in world.topics.flatMap(\.places) where !world.isOver {
-                guard let replica = replicas[place] else { continue }
-                checkStart(replica, of: place, on: node)
-                checkObjects(replica, of: place, on: node, since: began)
+            for partition in world.topics.flatMap(\.topicPartitions) where !world.isOver {
+                guard let replica = replicas[partition] else { continue }
+                checkStart(replica, of: partition, on: node)
+                checkObjects(replica, of: partition, on: node, since: began)
             }
         }
     }
 
     private func checkStart(
         _ replica: ReplicaStorage,
-        of place: TopicPartition,
+        of partition: TopicPartition,
         on node: SimulatedNode
     ) {
-        var name: String { "\(place) on node \(node.id)" }
+        var name: String { "\(partition) on node \(node.id)" }
         if replica.localStart > max(replica.start, replica.remote.end) {
             world.report(
                 .acknowledgedRecordLost,
@@ -39,7 +39,7 @@ struct TieringProbe {
                     + " \(replica.remote.end), and on the disk from \(replica.localStart)"
             )
         }
-        if let latest = world.latestStart(of: place), replica.start.rawValue > latest,
+        if let latest = world.latestStart(of: partition), replica.start.rawValue > latest,
             node.id != world.trimmedNode
         {
             world.report(
@@ -52,12 +52,13 @@ struct TieringProbe {
     /// Followers and deposed leaders may still name objects that were replaced.
     private func checkObjects(
         _ replica: ReplicaStorage,
-        of place: TopicPartition,
+        of partition: TopicPartition,
         on node: SimulatedNode,
         since time: Int64
     ) {
-        guard let epoch = replica.leaderEpoch, !world.isDeleted(place.topic),
-            let group = node.image.topic(place.topic)?.partitions[Int(place.partition)].groupID,
+        guard let epoch = replica.leaderEpoch, !world.isDeleted(partition.topic),
+            let group = node.image.topic(partition.topic)?.partitions[Int(partition.partition)]
+                .groupID,
             world.newestTerm(of: group) ?? 0 <= UInt64(epoch)
         else { return }
         for extent in replica.remote.extents {
@@ -66,7 +67,7 @@ struct TieringProbe {
             }
             return world.report(
                 .objectLost,
-                "node \(node.id) leads \(place) and has \(extent.offsets) in \(key), which is missing"
+                "node \(node.id) leads \(partition) and has \(extent.offsets) in \(key), which is missing"
             )
         }
     }

@@ -70,28 +70,29 @@ struct WrittenPoint {
     var state: SavedState {
         let manifests = manifests
         // The undo workload's topics and groups are no part of a history.
-        let places = root.topics.filter { !UndoWorkload.owns($0.name) }.flatMap { topic in
+        let partitions = root.topics.filter { !UndoWorkload.owns($0.name) }.flatMap { topic in
             (0..<Int32(topic.partitions)).map { TopicPartition(topic: topic.name, partition: $0) }
         }
         let offsets = parts.flatMap(\.groups).filter { !UndoWorkload.owns($0.id) }.flatMap {
             group in
             group.offsets.map {
-                let place = TopicPartition(topic: $0.topic, partition: $0.partition)
-                return SavedState.GroupOffset(group: group.id, place, offset: $0.offset)
+                let partition = TopicPartition(topic: $0.topic, partition: $0.partition)
+                return SavedState.GroupOffset(group: group.id, partition, offset: $0.offset)
             }
         }
         return SavedState(
             name: "recovery point \(root.id)",
             requestedAt: requestedAt,
             writtenAt: writtenAt,
-            logs: places.map { log(of: $0, manifests[$0]) },
+            logs: partitions.map { log(of: $0, manifests[$0]) },
             offsets: offsets
         )
     }
 
     /// The records after the last gap.
-    private func log(of place: TopicPartition, _ manifest: PartitionManifest?) -> SavedState.Log {
-        guard let manifest else { return SavedState.Log(place, offsets: 0..<0, batches: []) }
+    private func log(of partition: TopicPartition, _ manifest: PartitionManifest?) -> SavedState.Log
+    {
+        guard let manifest else { return SavedState.Log(partition, offsets: 0..<0, batches: []) }
         var start = manifest.offsets.lowerBound
         var batches: [ByteSlice] = []
         for extent in manifest.extents {
@@ -106,7 +107,7 @@ struct WrittenPoint {
             }
         }
         let offsets = start.rawValue..<manifest.offsets.upperBound.rawValue
-        return SavedState.Log(place, offsets: offsets, batches: batches)
+        return SavedState.Log(partition, offsets: offsets, batches: batches)
     }
 
     func readMetadata() async throws(ObjectStoreError) -> MetadataImage {

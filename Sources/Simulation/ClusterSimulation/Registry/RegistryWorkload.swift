@@ -30,7 +30,7 @@ final class RegistryWorkload: @unchecked Sendable {
     /// The limit of pending calls per node and second; a paused node must keep getting requests.
     private static let maxCallsPerNode = 4
 
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private let pace: Int64
     private var ledger = SchemaLedger()
     private var calls: [Int: Call] = [:]
@@ -52,7 +52,7 @@ final class RegistryWorkload: @unchecked Sendable {
     /// `nil` in a run without the registry.
     init?(in world: ClusterWorld) {
         guard world.shape.hasRegistry else { return nil }
-        client = KafkaClient("registry", in: world)
+        client = SimulatedClient("registry", in: world)
         pace = .milliseconds([100, 200, 500][client.generator.below(3)])
     }
 

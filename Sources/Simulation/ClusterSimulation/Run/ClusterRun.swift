@@ -14,7 +14,7 @@ package final class ClusterRun {
     private var producers: [SimulatedProducer] = []
     private var consumers: [AssignedConsumer] = []
     private var members: [GroupMember] = []
-    private var groups: [(name: String, places: [TopicPartition])] = []
+    private var groups: [(name: String, topicPartitions: [TopicPartition])] = []
     private var committers: [OffsetCommitter] = []
     private let operatorClient: Operator
     private let configurer: Configurer
@@ -272,23 +272,27 @@ package final class ClusterRun {
         let world = world
         world.beginCourse()
         producers = (1...2 + generator.below(3)).map { SimulatedProducer($0, in: world) }
-        let compacted = world.topics.filter { $0.compaction != nil }.flatMap(\.places)
-        for places in [compacted, world.widePlaces] where !places.isEmpty {
-            producers.append(SimulatedProducer(producers.count + 1, in: world, assigned: places))
+        let compacted = world.topics.filter { $0.compaction != nil }.flatMap(\.topicPartitions)
+        for partitions in [compacted, world.widePartitions] where !partitions.isEmpty {
+            producers.append(
+                SimulatedProducer(producers.count + 1, in: world, assigned: partitions)
+            )
         }
         let caching = CachingWorkload(in: world)
-        if let places = caching?.mixedPlaces, !places.isEmpty {
-            producers.append(SimulatedProducer(producers.count + 1, in: world, assigned: places))
+        if let partitions = caching?.mixedPartitions, !partitions.isEmpty {
+            producers.append(
+                SimulatedProducer(producers.count + 1, in: world, assigned: partitions)
+            )
         }
         for task in caching?.tasks ?? [] { administer(task) }
         // Other consumers stay near the end, and would seldom meet the damage.
         let damagesSegments = !world.faults.isDisjoint(with: [.segmentDamage, .indexDamage])
-        let places = world.places + world.transactionalPlaces
-        for (number, place) in places.enumerated()
-        where compacted.contains(place) || world.isTransactional(place.topic)
+        let partitions = world.topicPartitions + world.transactionalPartitions
+        for (number, partition) in partitions.enumerated()
+        where compacted.contains(partition) || world.isTransactional(partition.topic)
             || (damagesSegments && generator.chance(1, in: 2))
         {
-            let restorer = Restorer(number, of: place, in: world)
+            let restorer = Restorer(number, of: partition, in: world)
             Task(executorPreference: loop) { await restorer.run() }
         }
         for topic in world.topics {
@@ -301,24 +305,24 @@ package final class ClusterRun {
             let client = Operator(in: world)
             administer { await client.beginTiering(of: topic.name, plan) }
         }
-        for (number, place) in places.enumerated()
-        where world.isTransactional(place.topic) || generator.chance(2, in: 3) {
-            consumers.append(AssignedConsumer(number, of: place, in: world))
+        for (number, partition) in partitions.enumerated()
+        where world.isTransactional(partition.topic) || generator.chance(2, in: 3) {
+            consumers.append(AssignedConsumer(number, of: partition, in: world))
         }
         for number in 0..<generator.below(3) {
             let name = "g\(number)"
-            var places = world.places
-            places.shuffle(using: &generator)
-            places = places.prefix(1 + generator.below(4)).sorted()
-            groups.append((name, places))
+            var partitions = world.topicPartitions
+            partitions.shuffle(using: &generator)
+            partitions = partitions.prefix(1 + generator.below(4)).sorted()
+            groups.append((name, partitions))
             for member in 0...generator.below(3) {
                 members.append(
-                    GroupMember("\(name)-m\(member)", group: name, reading: places, in: world)
+                    GroupMember("\(name)-m\(member)", group: name, reading: partitions, in: world)
                 )
             }
         }
         committers = (0..<1 + generator.below(2)).map { OffsetCommitter($0, in: world) }
-        for committer in committers { groups.append((committer.group, [committer.place])) }
+        for committer in committers { groups.append((committer.group, [committer.topicPartition])) }
         for producer in producers { Task(executorPreference: loop) { await producer.run() } }
         for consumer in consumers { Task(executorPreference: loop) { await consumer.run() } }
         for member in members { Task(executorPreference: loop) { await member.run() } }
@@ -334,7 +338,7 @@ package final class ClusterRun {
         administer { await configurer.run() }
         transactions.begin()
         for group in churningGroups {
-            groups.append((group.name, world.places))
+            groups.append((group.name, world.topicPartitions))
             group.start()
         }
         backups?.begin()
@@ -401,7 +405,9 @@ package final class ClusterRun {
         guard waitForSoundFiles(), waitForLossReports() else { return }
         guard wait("consumers are done", seconds: 60, { consumers.allSatisfy(\.hasEnded) }) else {
             for consumer in consumers where !consumer.hasEnded {
-                world.narrate("\(consumer.name) is at \(consumer.position) of \(consumer.place)")
+                world.narrate(
+                    "\(consumer.name) is at \(consumer.position) of \(consumer.topicPartition)"
+                )
             }
             return
         }
@@ -513,7 +519,7 @@ package final class ClusterRun {
         _ = perform("what they write to is described", seconds: 10) {
             for lane in lanes {
                 world.narrate(lane.description)
-                for line in await finalChecks.describe(lane.place) { world.narrate(line) }
+                for line in await finalChecks.describe(lane.topicPartition) { world.narrate(line) }
             }
         }
     }

@@ -19,7 +19,7 @@ struct WorkTopic {
     var isTransactional = false
     var tiering: TieringPlan?
 
-    var places: [TopicPartition] {
+    var topicPartitions: [TopicPartition] {
         (0..<partitions).map { TopicPartition(topic: name, partition: $0) }
     }
 }
@@ -58,9 +58,9 @@ struct WorldCounts {
     private var epochs: [TopicPartition: Int32] = [:]
 
     /// Records a leader epoch that a client has seen; other clients may have seen it already.
-    mutating func recordEpoch(_ epoch: Int32, of place: TopicPartition) {
-        guard epoch > epochs[place] ?? -1 else { return }
-        epochs[place] = epoch
+    mutating func recordEpoch(_ epoch: Int32, of partition: TopicPartition) {
+        guard epoch > epochs[partition] ?? -1 else { return }
+        epochs[partition] = epoch
         leaderEpochs += 1
     }
 
@@ -98,9 +98,9 @@ final class ClusterWorld: @unchecked Sendable {
     var reachableNodes: [SimulatedNode] { nodes + [guest].compactMap(\.self) }
     private(set) var topics: [WorkTopic] = []
     /// The partitions that all kinds of clients use.
-    private(set) var places: [TopicPartition] = []
+    private(set) var topicPartitions: [TopicPartition] = []
     /// The partitions of the topic that is wide enough for flushes to share a sync, if there is one.
-    private(set) var widePlaces: [TopicPartition] = []
+    private(set) var widePartitions: [TopicPartition] = []
     private let victimIndex: Int
     var generator: ClusterGenerator
     /// The schedule of fault episodes, from the start of the workload.
@@ -229,7 +229,9 @@ final class ClusterWorld: @unchecked Sendable {
         self.generator = generator
         (transactions, retention, calmPace) = (old.transactions, old.retention, old.calmPace)
         (course, clocks, story) = (old.course, old.clocks, old.story)
-        (topics, places, widePlaces) = (old.topics, old.places, old.widePlaces)
+        (topics, topicPartitions, widePartitions) = (
+            old.topics, old.topicPartitions, old.widePartitions
+        )
         (limitedTopics, producerIDs, shares) = (old.limitedTopics, old.producerIDs, old.shares)
         for index in topics.indices {
             let saved = old.plan.nodes < count ? 3 : topics[index].replicas
@@ -237,7 +239,9 @@ final class ClusterWorld: @unchecked Sendable {
         }
         // A point also has the records that were deleted and are kept for an undo.
         deletedRecords = old.deletedRecords
-        for log in state.logs { deletesRecords(of: log.place, before: log.offsets.lowerBound) }
+        for log in state.logs {
+            deletesRecords(of: log.topicPartition, before: log.offsets.lowerBound)
+        }
         let groups = Set(
             (transactions?.applications ?? []).indices.map(TransactionalApplication.id)
         )
@@ -259,7 +263,7 @@ final class ClusterWorld: @unchecked Sendable {
         (plan, simulation, faults) = (link.run, link.simulation, link.faults)
         (self.shape, self.clients) = (shape, clients)
         (bucket, origin, transactions) = (nil, nil, link.transactions)
-        (topics, places) = (link.topics, link.plainPlaces)
+        (topics, topicPartitions) = (link.topics, link.plainPartitions)
         faultSeconds = plan.seconds + LinkPlan.cutOverSeconds
         // No topic gets this retention, and with it no acknowledgement is looked up on the disks.
         (retention, calmPace, victimIndex) = (0, 0, 0)
@@ -311,7 +315,9 @@ final class ClusterWorld: @unchecked Sendable {
         topics.contains { $0.isTransactional && $0.name == topic }
     }
 
-    var transactionalPlaces: [TopicPartition] { topics.filter(\.isTransactional).flatMap(\.places) }
+    var transactionalPartitions: [TopicPartition] {
+        topics.filter(\.isTransactional).flatMap(\.topicPartitions)
+    }
 
     /// Starts the course of fault episodes at the current time.
     func beginCourse() {
@@ -339,7 +345,7 @@ final class ClusterWorld: @unchecked Sendable {
                 compaction: generator.chance(1, in: 3) ? CompactionPlan(faults, &generator) : nil
             )
             topics.append(topic)
-            places += topic.places
+            topicPartitions += topic.topicPartitions
         }
         guard generator.chance(1, in: faults.contains(.tornFlushes) ? 4 : 10) else { return }
         // A flush round shares its sync among more than 8 partitions of one of the two loops.
@@ -351,7 +357,7 @@ final class ClusterWorld: @unchecked Sendable {
             keepsReplicas: true
         )
         topics.append(wide)
-        widePlaces = wide.places
+        widePartitions = wide.topicPartitions
     }
 
     /// Whether a topic gets two replicas where a log is damaged.
@@ -366,13 +372,13 @@ final class ClusterWorld: @unchecked Sendable {
     }
 
     /// Whether it has two replicas, and one of them went with a log that damage took as a whole.
-    func hasLostMajority(_ place: TopicPartition) -> Bool {
+    func hasLostMajority(_ partition: TopicPartition) -> Bool {
         guard let lost = nodes.first(where: { $0.isWiped || $0.isReplaced }),
             !lost.replacesEmptyDisk,
-            topics.contains(where: { $0.name == place.topic && $0.replicas == 2 }),
-            let topic = nodes.first(where: { $0 !== lost })?.image.topic(place.topic)
+            topics.contains(where: { $0.name == partition.topic && $0.replicas == 2 }),
+            let topic = nodes.first(where: { $0 !== lost })?.image.topic(partition.topic)
         else { return false }
-        return topic.partitions[Int(place.partition)].assignment.replicas.contains(lost.id)
+        return topic.partitions[Int(partition.partition)].assignment.replicas.contains(lost.id)
     }
 
     // MARK: The history
@@ -416,13 +422,13 @@ final class ClusterWorld: @unchecked Sendable {
     }
 
     /// Whether no move can have taken the node's replica away; one that comes back begins empty.
-    func staysPut(_ place: TopicPartition, on node: Int32) -> Bool {
-        staysPut(place.topic) && vacated[place]?.contains(node) != true
+    func staysPut(_ partition: TopicPartition, on node: Int32) -> Bool {
+        staysPut(partition.topic) && vacated[partition]?.contains(node) != true
     }
 
     /// A move that involves the guest is about to be requested.
-    func moves(_ place: TopicPartition, to replicas: [Int32]) {
-        vacated[place, default: []].formUnion(nodes.map(\.id).filter { !replicas.contains($0) })
+    func moves(_ partition: TopicPartition, to replicas: [Int32]) {
+        vacated[partition, default: []].formUnion(nodes.map(\.id).filter { !replicas.contains($0) })
     }
 
     func deletes(_ topic: String) {
@@ -435,21 +441,21 @@ final class ClusterWorld: @unchecked Sendable {
 
     func isDeleted(_ topic: String) -> Bool { deletedTopics.contains(topic) }
 
-    func deletesRecords(of place: TopicPartition, before offset: Int64) {
-        deletedRecords[place] = max(offset, deletedRecords[place] ?? 0)
+    func deletesRecords(of partition: TopicPartition, before offset: Int64) {
+        deletedRecords[partition] = max(offset, deletedRecords[partition] ?? 0)
     }
 
     /// The highest offset at which a log may start; `nil` if retention may have moved its start.
     ///
     /// A follower on the ``trimmedNode`` may start later, and a move may leave no other replica.
-    func latestStart(of place: TopicPartition) -> Int64? {
+    func latestStart(of partition: TopicPartition) -> Int64? {
         let expires =
             plan.hasNights || (retention < 3_600_000 && (plan.isLong || clocks == .jumped))
-        guard let topic = topics.first(where: { $0.name == place.topic }), !expires,
+        guard let topic = topics.first(where: { $0.name == partition.topic }), !expires,
             topic.tiering?.course != .interrupted, !limitedTopics.contains(topic.name),
             !shape.keepsLittle.contains(true), trimmedNode == nil || staysPut(topic.name)
         else { return nil }
-        return deletedRecords[place] ?? 0
+        return deletedRecords[partition] ?? 0
     }
 
     func producerStarted(_ name: String, id: Int64) {
@@ -509,8 +515,8 @@ final class ClusterWorld: @unchecked Sendable {
         guard filledDisks.contains(node.id) else {
             return report(.recordNotSettled, "node \(node.id) drops jobs, and its disk is not full")
         }
-        let place = nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
-        if let place { jobsDroppedAt[place] = simulation.clock.monotonicNanoseconds }
+        let partition = nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
+        if let partition { jobsDroppedAt[partition] = simulation.clock.monotonicNanoseconds }
     }
 
     // MARK: Durability
@@ -520,14 +526,15 @@ final class ClusterWorld: @unchecked Sendable {
         _ producer: SimulatedProducer,
         _ id: Int,
         _ batch: RecordBatch,
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         at offset: Int64
     ) {
         counts.acknowledged += 1
         guard producer.acks == .all, retention > 3_600_000, probeGenerator.chance(1, in: 10),
-            !faults.contains(.wipes), damagedNodes.isEmpty, compaction(of: place.topic) == nil,
-            !hasChangedDisks, staysPut(place.topic), caching?.topics.contains(place.topic) != true,
-            topics.contains(where: { $0.name == place.topic })
+            !faults.contains(.wipes), damagedNodes.isEmpty, compaction(of: partition.topic) == nil,
+            !hasChangedDisks, staysPut(partition.topic),
+            caching?.topics.contains(partition.topic) != true,
+            topics.contains(where: { $0.name == partition.topic })
         else { return }
         // The CRC and the header fields it covers identify the batch, in the codec it is stored in.
         let rules = RecordRules(compressor: shape.codec.map { Compressor($0) })
@@ -542,7 +549,7 @@ final class ClusterWorld: @unchecked Sendable {
         if 2 * holders <= nodes.count, bucket?.holds(key) == true { return }
         // Or after retention has dropped it.
         if 2 * holders <= nodes.count, shape.segmentWrites.churns,
-            reachableNodes.contains(where: { $0.storedLogStart(of: place) > offset })
+            reachableNodes.contains(where: { $0.storedLogStart(of: partition) > offset })
         {
             return
         }

@@ -13,9 +13,9 @@ import Platform
 final class FinalChecks: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private let world: ClusterWorld
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private let nodes: [Int32]
-    private let groups: [(name: String, places: [TopicPartition])]
+    private let groups: [(name: String, topicPartitions: [TopicPartition])]
     /// The difference that the last check found.
     private(set) var state = ""
     private var missing = "no metadata"
@@ -25,12 +25,12 @@ final class FinalChecks: @unchecked Sendable {
     init(
         _ world: ClusterWorld,
         _ nodes: [Int32],
-        _ groups: [(name: String, places: [TopicPartition])]
+        _ groups: [(name: String, topicPartitions: [TopicPartition])]
     ) {
         self.world = world
         self.nodes = nodes
         self.groups = groups
-        client = KafkaClient("finale", in: world)
+        client = SimulatedClient("finale", in: world)
     }
 
     /// Returns once all nodes agree on a leader for every partition, and its replicas have the same
@@ -44,8 +44,8 @@ final class FinalChecks: @unchecked Sendable {
     }
 
     /// Each node's view of the given partition, or of the one that has not converged.
-    func describe(_ place: TopicPartition? = nil) async -> [String] {
-        guard let odd = place ?? odd else { return [] }
+    func describe(_ topicPartition: TopicPartition? = nil) async -> [String] {
+        guard let odd = topicPartition ?? odd else { return [] }
         var lines: [String] = []
         for node in world.nodes {
             let line = await node.node?.admin.describeReplica(of: odd) ?? "down"
@@ -59,11 +59,11 @@ final class FinalChecks: @unchecked Sendable {
     }
 
     private struct Partition: Equatable, CustomStringConvertible {
-        let place: TopicPartition
+        let topicPartition: TopicPartition
         let leader: Int32
         let replicas: [Int32]
 
-        var description: String { "\(place) on \(replicas) led by \(leader)" }
+        var description: String { "\(topicPartition) on \(replicas) led by \(leader)" }
     }
 
     /// All partitions as a node has them; `nil` when one has no leader.
@@ -76,25 +76,25 @@ final class FinalChecks: @unchecked Sendable {
         for topic in response.topics {
             guard let name = topic.name else { continue }
             for part in topic.partitions {
-                let place = TopicPartition(topic: name, partition: part.partitionIndex)
+                let partition = TopicPartition(topic: name, partition: part.partitionIndex)
                 // One of a topic with fewer replicas than nodes may be gone with a disk.
                 let left = part.replicaNodes.filter(whole.contains)
                 guard 2 * left.count > part.replicaNodes.count else { continue }
                 guard part.leaderEpoch >= 0, nodes.contains(part.leaderId) else {
-                    missing = "\(place) is led by \(part.leaderId)"
-                    odd = place
+                    missing = "\(partition) is led by \(part.leaderId)"
+                    odd = partition
                     return nil
                 }
                 found.append(
                     Partition(
-                        place: place,
+                        topicPartition: partition,
                         leader: part.leaderId,
                         replicas: part.replicaNodes.filter(nodes.contains)
                     )
                 )
             }
         }
-        return found.sorted { $0.place < $1.place }
+        return found.sorted { $0.topicPartition < $1.topicPartition }
     }
 
     /// Describes a difference between the nodes; `nil` if they have converged.
@@ -103,32 +103,34 @@ final class FinalChecks: @unchecked Sendable {
         for node in nodes.dropFirst() {
             guard let other = await partitions(at: node) else { return missing }
             if let odd = first.first(where: { !other.contains($0) }) {
-                self.odd = odd.place
+                self.odd = odd.topicPartition
                 return "node \(nodes[0]) has \(odd), node \(node) not"
             }
             if let odd = other.first(where: { !first.contains($0) }) {
-                self.odd = odd.place
+                self.odd = odd.topicPartition
                 return "node \(node) has \(odd), node \(nodes[0]) not"
             }
         }
         var ends: [TopicPartition: Int64] = [:]
-        for partition in first where !partition.place.topic.hasPrefix("__chronik") {
+        for partition in first where !partition.topicPartition.topic.hasPrefix("__chronik") {
             for node in partition.replicas {
-                let place = partition.place
-                guard let found = await view(place, on: node, ReplicaView.watermarks) else {
-                    odd = place
-                    return "node \(node) does not show \(place)"
+                let topicPartition = partition.topicPartition
+                guard let found = await view(topicPartition, on: node, ReplicaView.watermarks)
+                else {
+                    odd = topicPartition
+                    return "node \(node) does not show \(topicPartition)"
                 }
-                let end = ends[place] ?? found.high
+                let end = ends[topicPartition] ?? found.high
                 guard found.high == end else {
-                    odd = place
-                    return "\(place) ends at \(found.high) on node \(node), elsewhere at \(end)"
+                    odd = topicPartition
+                    return
+                        "\(topicPartition) ends at \(found.high) on node \(node), elsewhere at \(end)"
                 }
-                ends[place] = end
+                ends[topicPartition] = end
             }
         }
-        for place in world.places + world.transactionalPlaces {
-            world.finalEnds[place] = ends[place] ?? -1
+        for topicPartition in world.topicPartitions + world.transactionalPartitions {
+            world.finalEnds[topicPartition] = ends[topicPartition] ?? -1
         }
         return nil
     }
@@ -142,43 +144,48 @@ final class FinalChecks: @unchecked Sendable {
             if known == nil { await client.pause(upTo: .seconds(1)) }
         }
         let deadline = client.loop.clock.monotonicNanoseconds + Self.cleaningTime
-        for partition in known ?? [] where !partition.place.topic.hasPrefix("__chronik") {
+        for partition in known ?? [] where !partition.topicPartition.topic.hasPrefix("__chronik") {
             // The undo workload's topics have their own ledger.
-            if UndoWorkload.owns(partition.place.topic) { continue }
+            if UndoWorkload.owns(partition.topicPartition.topic) { continue }
             await read(partition, cleanedBy: deadline)
         }
         await readTopics()
-        for group in groups { await readCommitted(group.name, group.places) }
+        for group in groups { await readCommitted(group.name, group.topicPartitions) }
     }
 
     private typealias Replica = (node: Int32, low: Int64, high: Int64, batches: [ByteSlice])
 
     /// Coordinators and cleaners may still write for a while: what is not at rest is read again.
     private func read(_ known: Partition, cleanedBy deadline: Int64) async {
-        let place = known.place
+        let topicPartition = known.topicPartition
         var partition = known
         var previous: [[ByteSlice]] = []
         for round in 1... {
             var found: [Replica] = []
             for node in partition.replicas {
-                guard let held = await view(place, on: node, ReplicaView.batches) else { continue }
+                guard let held = await view(topicPartition, on: node, ReplicaView.batches) else {
+                    continue
+                }
                 found.append((node, held.low, held.high, held.batches))
             }
             let isWhole = found.count == partition.replicas.count
-            let events = events(of: found, place)
+            let events = events(of: found, topicPartition)
             var isCleaning = false
-            if world.compactedTopics.contains(place.topic) {
+            if world.compactedTopics.contains(topicPartition.topic) {
                 // One replica takes several fetches, and a cleaning may come between two of them.
                 isCleaning =
                     previous != found.map(\.batches)
-                    || (client.loop.clock.monotonicNanoseconds < deadline && isDirty(events, place))
+                    || (client.loop.clock.monotonicNanoseconds < deadline
+                        && isDirty(events, topicPartition))
                 previous = found.map(\.batches)
             }
             guard isWhole, !isCleaning, Set(found.map(\.high)).count == 1 || round >= Self.timeout
             else {
                 await client.pause(upTo: .seconds(1))
                 // A replica may have been about to leave.
-                let now = await partitions(at: nodes[0])?.first { $0.place == place }
+                let now = await partitions(at: nodes[0])?.first {
+                    $0.topicPartition == topicPartition
+                }
                 partition = now ?? partition
                 continue
             }
@@ -189,20 +196,20 @@ final class FinalChecks: @unchecked Sendable {
 
     /// Asks a replica from offset 0 on; one that its node has trimmed, from where it really starts.
     private func view<Value>(
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         on node: Int32,
-        _ ask: (KafkaClient, Int32, TopicPartition, Int64) async -> Value?
+        _ ask: (SimulatedClient, Int32, TopicPartition, Int64) async -> Value?
     ) async -> Value? {
-        if let value = await ask(client, node, place, 0) { return value }
+        if let value = await ask(client, node, partition, 0) { return value }
         guard let admin = world.nodes.first(where: { $0.id == node })?.node?.admin,
-            let start = await admin.storageOfReplicas()[place]?.start.rawValue, start > 0
+            let start = await admin.storageOfReplicas()[partition]?.start.rawValue, start > 0
         else { return nil }
-        return await ask(client, node, place, start)
+        return await ask(client, node, partition, start)
     }
 
     /// The history's rules excuse whatever lies below a replica's start.
     private func checkStarts(of replicas: [Replica], _ partition: Partition) {
-        guard let latest = world.latestStart(of: partition.place) else { return }
+        guard let latest = world.latestStart(of: partition.topicPartition) else { return }
         for replica in replicas
         where replica.low > latest
             && (replica.node != world.trimmedNode || replica.node == partition.leader)
@@ -219,23 +226,25 @@ final class FinalChecks: @unchecked Sendable {
     /// Within this time, idle compacted partitions must be clean to their ends.
     private static let cleaningTime = Int64.seconds(120)
 
-    private func events(of replicas: [Replica], _ place: TopicPartition) -> [HistoryEvent.What] {
+    private func events(of replicas: [Replica], _ partition: TopicPartition) -> [HistoryEvent.What]
+    {
         let held: [HistoryEvent.What] = replicas.map {
-            .replica(node: $0.node, place, low: $0.low, high: $0.high, batches: $0.batches)
+            .replica(node: $0.node, partition, low: $0.low, high: $0.high, batches: $0.batches)
         }
         // A clock that was far ahead postpones cleaning, and the initial feature level rules it out.
         let isDue =
             world.clocks < (world.plan.isLong ? .drifted : .oneWrong)
             && world.nodes.contains { $0.image.featureLevel >= .level2 }
-        guard isDue, world.compaction(of: place.topic) != nil, let end = replicas.first?.high else {
+        guard isDue, world.compaction(of: partition.topic) != nil, let end = replicas.first?.high
+        else {
             return held
         }
-        return held + [.cleaned(place, offset: end)]
+        return held + [.cleaned(partition, offset: end)]
     }
 
-    private func isDirty(_ events: [HistoryEvent.What], _ place: TopicPartition) -> Bool {
+    private func isDirty(_ events: [HistoryEvent.What], _ partition: TopicPartition) -> Bool {
         let delays = HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)
-        let history = [.compacted(topic: place.topic, delays)] + events
+        let history = [.compacted(topic: partition.topic, delays)] + events
         return HistoryChecker.breaks(.notCompacted, history.map { HistoryEvent(time: 0, $0) })
     }
 
@@ -251,14 +260,14 @@ final class FinalChecks: @unchecked Sendable {
         }
     }
 
-    private func readCommitted(_ group: String, _ places: [TopicPartition]) async {
+    private func readCommitted(_ group: String, _ partitions: [TopicPartition]) async {
         while true {
             if let node = await client.coordinator(of: group, at: nodes[0]),
                 await CommittedOffsets.ask(
                     client,
                     node,
                     group: group,
-                    places,
+                    partitions,
                     process: client.name
                 ) != nil
             {

@@ -44,8 +44,8 @@ struct SegmentWritePlan {
 
 extension SimulatedNode {
     /// Where a partition begins according to its checkpoint; 0 without one.
-    func storedLogStart(of place: TopicPartition) -> Int64 {
-        let path = "/data/topics/\(place.topic)-\(place.partition)"
+    func storedLogStart(of partition: TopicPartition) -> Int64 {
+        let path = "/data/topics/\(partition.topic)-\(partition.partition)"
         let directory = PartitionDirectory(path: path, files: disk.copy(of: path + "/"))
         return (try? Checkpoint.read(from: directory))?.logStartOffset.rawValue ?? 0
     }

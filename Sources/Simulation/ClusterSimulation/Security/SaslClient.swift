@@ -23,7 +23,7 @@ final class SaslClient {
     private static let timeout = Int64.seconds(1)
 
     /// Also a client of the plain listener.
-    let base: KafkaClient
+    let base: SimulatedClient
     let user: String
     private let mechanism: ScramMechanism
     private let sessionMilliseconds: Int64
@@ -37,7 +37,7 @@ final class SaslClient {
         self.user = user
         self.mechanism = mechanism
         sessionMilliseconds = Int64(plan.sessionMilliseconds)
-        base = KafkaClient(world.producerName(user), in: world)
+        base = SimulatedClient(world.producerName(user), in: world)
     }
 
     func isConnected(to node: SimulatedNode) -> Bool {

@@ -22,28 +22,28 @@ final class SecuredUser: @unchecked Sendable {
     private let account: Account
     private let client: SaslClient
     private let monitor: SecurityMonitor
-    private let place: TopicPartition
+    private let topicPartition: TopicPartition
     private var keys: ChangelogKeys?
     private var lastID = -1
     private(set) var hasEnded = false
 
-    private var base: KafkaClient { client.base }
+    private var base: SimulatedClient { client.base }
     private var world: ClusterWorld { base.world }
-    private var absentPlace: TopicPartition { .init(topic: Self.absentTopic, partition: 0) }
+    private var absentPartition: TopicPartition { .init(topic: Self.absentTopic, partition: 0) }
 
     init(
         _ account: Account,
-        of place: TopicPartition,
+        of topicPartition: TopicPartition,
         _ plan: SecurityPlan,
         _ monitor: SecurityMonitor,
         in world: ClusterWorld
     ) {
         self.account = account
-        self.place = place
+        self.topicPartition = topicPartition
         self.monitor = monitor
         client = SaslClient(account.name, account.mechanism, plan, in: world)
         let name = client.base.name
-        keys = world.compaction(of: place.topic).map {
+        keys = world.compaction(of: topicPartition.topic).map {
             ChangelogKeys(producer: name, sharedKeys: $0.sharedKeys, knowsOffsets: false)
         }
         world.record(.producer(process: name, acks: .all, isIdempotent: false, isOrdered: false))
@@ -80,7 +80,7 @@ final class SecuredUser: @unchecked Sendable {
                 await base.pause(upTo: .milliseconds(200))
             }
         }
-        while !world.hasLostMajority(place) {
+        while !world.hasLostMajority(topicPartition) {
             let node = await chooseNode()
             if await isLoggedIn(at: node), await produce(at: node) { return }
             await base.pause(upTo: .milliseconds(200))
@@ -88,8 +88,8 @@ final class SecuredUser: @unchecked Sendable {
     }
 
     private func chooseNode() async -> SimulatedNode {
-        base.forgetLeader(of: place)
-        let leader = base.generator.chance(2, in: 3) ? await base.leader(of: place) : nil
+        base.forgetLeader(of: topicPartition)
+        let leader = base.generator.chance(2, in: 3) ? await base.leader(of: topicPartition) : nil
         let id = leader ?? base.anyNode
         return world.nodes.first { $0.id == id } ?? world.nodes[0]
     }
@@ -132,43 +132,47 @@ final class SecuredUser: @unchecked Sendable {
             .sends(
                 process: name,
                 id: id,
-                topic: place.topic,
-                partition: place.partition,
+                topic: topicPartition.topic,
+                partition: topicPartition.partition,
                 key: key,
                 value: value
             )
         )
-        let places = base.generator.chance(1, in: 2) ? [place] : [place, absentPlace]
-        let request = request(key: key, value: value, to: places)
+        let partitions =
+            base.generator.chance(1, in: 2) ? [topicPartition] : [topicPartition, absentPartition]
+        let request = request(key: key, value: value, to: partitions)
         let floor = monitor.floor(of: node)
-        let response = await client.ask(node, request, version: 9, within: KafkaClient.timeout)
+        let response = await client.ask(node, request, version: 9, within: SimulatedClient.timeout)
         var (phase, offset) = (HistoryEvent.Phase.unknown, Int64(-1))
         for topic in response?.responses ?? [] {
             guard let result = topic.partitionResponses.first else { continue }
             check(.write, on: topic.name, result.errorCode, of: node, from: floor)
-            guard topic.name == place.topic else { continue }
+            guard topic.name == topicPartition.topic else { continue }
             if result.errorCode == 0 { (phase, offset) = (.ok, result.baseOffset) }
             if result.errorCode == ErrorCode.topicAuthorizationFailed.rawValue { phase = .fail }
         }
         world.record(
-            .sent(phase, process: name, id: id, partition: place.partition, offset: offset)
+            .sent(phase, process: name, id: id, partition: topicPartition.partition, offset: offset)
         )
         return phase == .ok
     }
 
-    private func request(key: String, value: String, to places: [TopicPartition]) -> ProduceRequest
-    {
+    private func request(
+        key: String,
+        value: String,
+        to partitions: [TopicPartition]
+    ) -> ProduceRequest {
         var request = ProduceRequest()
         (request.acks, request.timeoutMs) = (-1, 1_000)
-        request.topicData = places.map { place in
+        request.topicData = partitions.map { topicPartition in
             var builder = RecordBatchBuilder(baseTimestamp: base.loop.clock.wallMilliseconds)
             builder.append(key: ByteSlice(key), value: ByteSlice(value))
             var partition = ProduceRequest.PartitionProduceData()
             (partition.index, partition.records) = (
-                place.partition, ByteRope(builder.finish().bytes)
+                topicPartition.partition, ByteRope(builder.finish().bytes)
             )
             var topic = ProduceRequest.TopicProduceData()
-            (topic.name, topic.partitionData) = (place.topic, [partition])
+            (topic.name, topic.partitionData) = (topicPartition.topic, [partition])
             return topic
         }
         return request
@@ -176,13 +180,19 @@ final class SecuredUser: @unchecked Sendable {
 
     /// Whether there was a response.
     private func fetch(at node: SimulatedNode) async -> Bool {
-        let request = PartitionReader.request(place, 0, waitMilliseconds: 0, maxBytes: 1)
+        let request = PartitionReader.request(topicPartition, 0, waitMilliseconds: 0, maxBytes: 1)
         let floor = monitor.floor(of: node)
         let response = await client.ask(node, request, version: 11)
         // A throttled fetch has no partitions.
         guard let result = response?.responses.first?.partitions.first else { return false }
         let hasRecords = result.records?.isEmpty == false
-        check(.read, on: place.topic, hasRecords ? 0 : result.errorCode, of: node, from: floor)
+        check(
+            .read,
+            on: topicPartition.topic,
+            hasRecords ? 0 : result.errorCode,
+            of: node,
+            from: floor
+        )
         return true
     }
 

@@ -15,7 +15,7 @@ final class SecurityAdministrator {
     private let topic: String
     private let pace: Int64
 
-    private var base: KafkaClient { client.base }
+    private var base: SimulatedClient { client.base }
     private var world: ClusterWorld { base.world }
 
     init(of topic: String, _ plan: SecurityPlan, _ monitor: SecurityMonitor, in world: ClusterWorld)

@@ -13,7 +13,7 @@ final class SecurityWorkload: @unchecked Sendable {
     private let world: ClusterWorld
     private let plan: SecurityPlan
     private let monitor: SecurityMonitor
-    private let place: TopicPartition
+    private let topicPartition: TopicPartition
     private let administrator: SecurityAdministrator
     private var users: [SecuredUser] = []
     private var isAdministering = true
@@ -24,8 +24,8 @@ final class SecurityWorkload: @unchecked Sendable {
         self.world = world
         self.plan = plan
         monitor = SecurityMonitor(world)
-        place = world.places[0]
-        administrator = SecurityAdministrator(of: place.topic, plan, monitor, in: world)
+        topicPartition = world.topicPartitions[0]
+        administrator = SecurityAdministrator(of: topicPartition.topic, plan, monitor, in: world)
     }
 
     var hasEnded: Bool { !isAdministering && users.allSatisfy(\.hasEnded) }
@@ -33,14 +33,14 @@ final class SecurityWorkload: @unchecked Sendable {
     func begin() {
         let loop = world.clients.loops[0]
         users = [.alice, .bob, .mallory].map {
-            SecuredUser($0, of: place, plan, monitor, in: world)
+            SecuredUser($0, of: topicPartition, plan, monitor, in: world)
         }
         for user in users { Task(executorPreference: loop) { await user.run() } }
         Task(executorPreference: loop) { [self] in
             await administrator.run()
             isAdministering = false
         }
-        let client = KafkaClient("security-monitor", in: world)
+        let client = SimulatedClient("security-monitor", in: world)
         Task(executorPreference: loop) { [self] in
             while !world.isOver {
                 for node in world.nodes { monitor.check(node) }
@@ -59,7 +59,9 @@ final class SecurityWorkload: @unchecked Sendable {
             await world.clients.loops[0].sleep(nanoseconds: Self.checkInterval)
         }
         world.narrate("all nodes have the same users, ACLs and quotas")
-        await SecuredUser(.newcomer, of: place, plan, monitor, in: world).awaitService(by: nodes)
+        await SecuredUser(.newcomer, of: topicPartition, plan, monitor, in: world).awaitService(
+            by: nodes
+        )
     }
 
     /// Checks the recovery point against the ledger of its cluster, and begins with its content.

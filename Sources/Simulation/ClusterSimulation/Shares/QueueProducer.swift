@@ -14,7 +14,7 @@ final class QueueProducer: @unchecked Sendable {
     /// Each costs every group as many crashes as its delivery limit.
     private static let maxPoisonousJobs = 2
 
-    let place: TopicPartition
+    let topicPartition: TopicPartition
     /// By value; with offset -1 until it is acknowledged.
     var sent: [String: Record] = [:]
     private(set) var hasEnded = false
@@ -22,10 +22,10 @@ final class QueueProducer: @unchecked Sendable {
     private let plan: SharePlan
     private var poisonousJobs = 0
 
-    private var client: KafkaClient { sender.client }
+    private var client: SimulatedClient { sender.client }
 
     init(_ partition: Int32, _ plan: SharePlan, in world: ClusterWorld) {
-        place = TopicPartition(topic: SharePlan.queue, partition: partition)
+        topicPartition = TopicPartition(topic: SharePlan.queue, partition: partition)
         let name = world.producerName("queuer\(partition)")
         sender = RetryingClient(name, requestTimeout: .seconds(1), in: world)
         self.plan = plan
@@ -116,14 +116,19 @@ final class QueueProducer: @unchecked Sendable {
     private func send(_ batch: RecordBatch) async {
         note(batch, at: nil)
         var part = ProduceRequest.PartitionProduceData()
-        (part.index, part.records) = (place.partition, ByteRope(batch.bytes))
+        (part.index, part.records) = (topicPartition.partition, ByteRope(batch.bytes))
         var topic = ProduceRequest.TopicProduceData()
-        topic.name = place.topic
+        topic.name = topicPartition.topic
         topic.partitionData = [part]
         var request = ProduceRequest()
         request.transactionalId = nil
         (request.acks, request.timeoutMs, request.topicData) = (-1, 1_000, [topic])
-        let outcome = await sender.send(request, version: 9, to: .leader(place), attempts: 3) {
+        let outcome = await sender.send(
+            request,
+            version: 9,
+            to: .leader(topicPartition),
+            attempts: 3
+        ) {
             $0.responses.first?.partitionResponses.first?.errorCode
         }
         guard case .done(let response) = outcome else { return }

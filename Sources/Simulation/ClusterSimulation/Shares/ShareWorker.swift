@@ -27,7 +27,7 @@ final class ShareWorker: @unchecked Sendable {
     private var sessions: [Int32: SimulatedShareSession] = [:]
     private var decisions = 0
 
-    var client: KafkaClient { coordinator.client }
+    var client: SimulatedClient { coordinator.client }
     var world: ClusterWorld { client.world }
     var now: Int64 { client.loop.clock.monotonicNanoseconds }
 
@@ -107,18 +107,18 @@ final class ShareWorker: @unchecked Sendable {
     /// Works on the session with each leader; returns whether it holds any records.
     private func visitLeaders() async -> Bool {
         var wanted = sessions.mapValues { _ in [TopicPartition: KafkaUUID]() }
-        for (place, id) in assigned.sorted(by: { $0.key < $1.key }) {
-            guard let leader = await client.leader(of: place) else { continue }
-            wanted[leader, default: [:]][place] = id
+        for (partition, id) in assigned.sorted(by: { $0.key < $1.key }) {
+            guard let leader = await client.leader(of: partition) else { continue }
+            wanted[leader, default: [:]][partition] = id
         }
-        for (node, places) in wanted.sorted(by: { $0.key < $1.key }) where !isPoisoned {
+        for (node, partitions) in wanted.sorted(by: { $0.key < $1.key }) where !isPoisoned {
             if sessions[node] == nil { sessions[node] = await connect(to: node) }
             let isBusy = sessions.values.contains(where: \.holdsRecords)
             guard let session = sessions[node] else {
-                for place in places.keys { client.forgetLeader(of: place) }
+                for partition in partitions.keys { client.forgetLeader(of: partition) }
                 continue
             }
-            await session.step(wanted: places, waitMilliseconds: isBusy ? 0 : 50)
+            await session.step(wanted: partitions, waitMilliseconds: isBusy ? 0 : 50)
             if !session.isOpen { sessions[node] = nil }
         }
         return sessions.values.contains(where: \.holdsRecords)

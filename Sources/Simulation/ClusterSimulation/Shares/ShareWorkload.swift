@@ -61,7 +61,7 @@ final class ShareWorkload: @unchecked Sendable {
     /// Describes what was unsettled at the last check.
     private(set) var unfinished = "the share groups have not started"
 
-    private var client: KafkaClient { admin.client }
+    private var client: SimulatedClient { admin.client }
     private var world: ClusterWorld { client.world }
 
     /// `nil` in a run without share groups.
@@ -75,7 +75,7 @@ final class ShareWorkload: @unchecked Sendable {
                 ShareWorker("\(group.name)-w\($0)", of: group, in: world)
             }
         }
-        admin = RetryingClient("share-admin", requestTimeout: KafkaClient.timeout, in: world)
+        admin = RetryingClient("share-admin", requestTimeout: SimulatedClient.timeout, in: world)
     }
 
     /// Takes over what the recovery point must and may have of the groups of `old`.
@@ -98,7 +98,7 @@ final class ShareWorkload: @unchecked Sendable {
         for (producer, former) in zip(producers, old.producers) {
             producer.sent = former.sent.mapValues {
                 var record = $0
-                if record.offset.rawValue >= ends[producer.place] ?? 0 {
+                if record.offset.rawValue >= ends[producer.topicPartition] ?? 0 {
                     record.offset = Offset(-1)
                 }
                 return record
@@ -169,7 +169,7 @@ final class ShareWorkload: @unchecked Sendable {
 
     private func hasStarted(_ group: SimulatedShareGroup) async -> Bool {
         let starts = await starts(of: group)
-        return producers.allSatisfy { starts?[$0.place] ?? -1 >= 0 }
+        return producers.allSatisfy { starts?[$0.topicPartition] ?? -1 >= 0 }
     }
 
     /// The group's start offsets that are described without an error.
@@ -182,9 +182,12 @@ final class ShareWorkload: @unchecked Sendable {
         var starts: [TopicPartition: Int64] = [:]
         for topic in response.groups.flatMap(\.topics) {
             for found in topic.partitions where found.errorCode == 0 {
-                let place = TopicPartition(topic: topic.topicName, partition: found.partitionIndex)
+                let partition = TopicPartition(
+                    topic: topic.topicName,
+                    partition: found.partitionIndex
+                )
                 // An empty partition is described with a lag, and without its start offset.
-                starts[place] = found.lag == 0 ? max(0, found.startOffset) : found.startOffset
+                starts[partition] = found.lag == 0 ? max(0, found.startOffset) : found.startOffset
             }
         }
         return starts
@@ -232,17 +235,19 @@ final class ShareWorkload: @unchecked Sendable {
             .map { TopicPartition(topic: SharePlan.deadLetters, partition: $0) }
             .filter { group.plan.topics.contains($0.topic) }
         var ends: [TopicPartition: Int64] = [:]
-        for place in producers.map(\.place) + others.flatMap(\.places) + letters {
-            guard let end = await admin.latestOffset(of: place, isolationLevel: 0) else {
-                unfinished = "\(place) does not list its offsets"
+        for partition in producers.map(\.topicPartition) + others.flatMap(\.topicPartitions)
+            + letters
+        {
+            guard let end = await admin.latestOffset(of: partition, isolationLevel: 0) else {
+                unfinished = "\(partition) does not list its offsets"
                 return false
             }
-            guard let start = starts[place], start >= end || end == 0 else {
-                let state = starts[place].map { "\($0)" } ?? "no offset"
-                unfinished = "\(group.name) is at \(state) in \(place), which ends at \(end)"
+            guard let start = starts[partition], start >= end || end == 0 else {
+                let state = starts[partition].map { "\($0)" } ?? "no offset"
+                unfinished = "\(group.name) is at \(state) in \(partition), which ends at \(end)"
                 return false
             }
-            ends[place] = end
+            ends[partition] = end
         }
         group.history.settledEnds = ends
         return true
@@ -254,11 +259,12 @@ final class ShareWorkload: @unchecked Sendable {
         let hasSameDisks = !world.hasChangedDisks && world.damagedNodes.isEmpty
         let known = world.topics.filter { topic in
             groups.contains { $0.plan.topics.contains(topic.name) }
-                && topic.places.allSatisfy { place in
-                    world.latestStart(of: place) != nil
+                && topic.topicPartitions.allSatisfy { partition in
+                    world.latestStart(of: partition) != nil
                         || hasSameDisks
                             && world.nodes.allSatisfy {
-                                !$0.isWiped && !$0.isReplaced && world.staysPut(place, on: $0.id)
+                                !$0.isWiped && !$0.isReplaced
+                                    && world.staysPut(partition, on: $0.id)
                             }
                 }
         }
@@ -267,11 +273,13 @@ final class ShareWorkload: @unchecked Sendable {
         removal.deletedBefore = world.deletedRecords
         // The end of a topic's tiering deletes its remote log.
         for topic in world.topics where topic.tiering?.course == .interrupted {
-            for place in topic.places { removal.deletedBefore[place] = .max }
+            for partition in topic.topicPartitions { removal.deletedBefore[partition] = .max }
         }
         let sources = ShareSources(
             events,
-            queued: Dictionary(uniqueKeysWithValues: producers.map { ($0.place, $0.sent) }),
+            queued: Dictionary(
+                uniqueKeysWithValues: producers.map { ($0.topicPartition, $0.sent) }
+            ),
             topics: Set(known.map(\.name) + [SharePlan.deadLetters, SharePlan.queue]),
             removal: removal
         )

@@ -14,7 +14,7 @@ final class SimulatedShareSession: @unchecked Sendable {
 
     /// The acknowledgements of one partition in one request.
     private struct Pending {
-        let place: TopicPartition
+        let topicPartition: TopicPartition
         var ranges: [(first: Int64, last: Int64, types: [Int8])] = []
         /// Their indexes in the history.
         var indexes: [Int] = []
@@ -36,7 +36,7 @@ final class SimulatedShareSession: @unchecked Sendable {
     private var idleSpans: [TopicPartition: Int] = [:]
 
     private var group: SimulatedShareGroup { worker.group }
-    private var client: KafkaClient { worker.client }
+    private var client: SimulatedClient { worker.client }
 
     init(of worker: ShareWorker, to node: SimulatedNode, _ connection: WireConnection) {
         (self.worker, self.node, self.connection) = (worker, node, connection)
@@ -76,8 +76,8 @@ final class SimulatedShareSession: @unchecked Sendable {
 
     private func decide(mayRenew: Bool) -> [Pending] {
         var all: [Pending] = []
-        for (place, records) in held.sorted(by: { $0.key < $1.key }) {
-            var pending = Pending(place: place)
+        for (partition, records) in held.sorted(by: { $0.key < $1.key }) {
+            var pending = Pending(topicPartition: partition)
             for (offset, fetch) in records.sorted(by: { $0.key < $1.key }) {
                 var type = Self.gap
                 if let fetch {
@@ -90,7 +90,7 @@ final class SimulatedShareSession: @unchecked Sendable {
                         .init(kind, offset: offset, fetch: fetch, sentAt: worker.now)
                     )
                 }
-                if type != Kind.renew.rawValue { held[place]?.removeValue(forKey: offset) }
+                if type != Kind.renew.rawValue { held[partition]?.removeValue(forKey: offset) }
                 if let last = pending.ranges.last, last.last == offset - 1 {
                     pending.ranges[pending.ranges.count - 1].last = offset
                     pending.ranges[pending.ranges.count - 1].types.append(type)
@@ -111,9 +111,10 @@ final class SimulatedShareSession: @unchecked Sendable {
         pending.contains { $0.ranges.contains { $0.types.contains(Kind.renew.rawValue) } }
     }
 
-    private func byTopic(_ places: some Sequence<TopicPartition>) -> [(KafkaUUID, [TopicPartition])]
-    {
-        Dictionary(grouping: places.sorted(), by: \.topic).sorted { $0.key < $1.key }
+    private func byTopic(
+        _ partitions: some Sequence<TopicPartition>
+    ) -> [(KafkaUUID, [TopicPartition])] {
+        Dictionary(grouping: partitions.sorted(), by: \.topic).sorted { $0.key < $1.key }
             .map { (topicIDs[$0.value[0]] ?? .zero, $0.value) }
     }
 
@@ -121,12 +122,12 @@ final class SimulatedShareSession: @unchecked Sendable {
         var request = ShareAcknowledgeRequest()
         (request.groupId, request.memberId) = (group.name, worker.memberID)
         (request.shareSessionEpoch, request.isRenewAck) = (epoch, Self.renews(pending))
-        request.topics = byTopic(pending.map(\.place)).map { id, places in
+        request.topics = byTopic(pending.map(\.topicPartition)).map { id, partitions in
             var topic = ShareAcknowledgeRequest.AcknowledgeTopic()
             topic.topicId = id
-            topic.partitions = pending.filter { places.contains($0.place) }.map {
+            topic.partitions = pending.filter { partitions.contains($0.topicPartition) }.map {
                 var partition = ShareAcknowledgeRequest.AcknowledgePartition()
-                partition.partitionIndex = $0.place.partition
+                partition.partitionIndex = $0.topicPartition.partition
                 partition.acknowledgementBatches = $0.ranges.map {
                     var batch = ShareAcknowledgeRequest.AcknowledgementBatch()
                     (batch.firstOffset, batch.lastOffset, batch.acknowledgeTypes) = $0
@@ -138,17 +139,19 @@ final class SimulatedShareSession: @unchecked Sendable {
         }
         guard let response = await ask(request, errorCode: \.errorCode) else { return }
         for entry in pending {
-            let reply = response.responses.filter { $0.topicId == topicIDs[entry.place] }
-                .flatMap(\.partitions).first { $0.partitionIndex == entry.place.partition }
+            let reply = response.responses.filter { $0.topicId == topicIDs[entry.topicPartition] }
+                .flatMap(\.partitions).first { $0.partitionIndex == entry.topicPartition.partition }
             confirm(entry, errorCode: reply?.errorCode)
         }
     }
 
     private func confirm(_ pending: Pending, errorCode: Int16?) {
-        worker.narrate("acknowledges \(pending.ranges) of \(pending.place): \(errorCode ?? -1)")
-        guard let errorCode else { return report("no result for \(pending.place)") }
+        worker.narrate(
+            "acknowledges \(pending.ranges) of \(pending.topicPartition): \(errorCode ?? -1)"
+        )
+        guard let errorCode else { return report("no result for \(pending.topicPartition)") }
         guard errorCode != ErrorCode.invalidRecordState.rawValue,
-            isSuccess(errorCode, pending.place)
+            isSuccess(errorCode, pending.topicPartition)
         else { return }
         for index in pending.indexes {
             group.history.acknowledgements[index].confirmedAt = worker.now
@@ -163,8 +166,8 @@ final class SimulatedShareSession: @unchecked Sendable {
         waitMilliseconds: Int32
     ) async {
         // A partition that is acknowledged belongs to the session.
-        let places = wanted.union(pending.map(\.place))
-        var request = makeFetch(of: places, pending)
+        let partitions = wanted.union(pending.map(\.topicPartition))
+        var request = makeFetch(of: partitions, pending)
         if !request.isRenewAck {
             (request.maxWaitMs, request.minBytes) = (waitMilliseconds, 1)
             request.maxBytes = [1, 1_000, 1 << 20, 1 << 20][client.generator.below(4)]
@@ -172,31 +175,33 @@ final class SimulatedShareSession: @unchecked Sendable {
             request.batchSize = min(request.maxRecords, [2, 500][client.generator.below(2)])
             request.shareAcquireMode = version >= 2 && worker.chance(oneIn: 2) ? 1 : 0
         }
-        let (sentAt, terms) = (worker.now, terms(of: places))
+        let (sentAt, terms) = (worker.now, terms(of: partitions))
         // Until its response shows what it has acquired.
-        for place in places { group.history.lostFetches[place, default: []].append(sentAt) }
+        for partition in partitions {
+            group.history.lostFetches[partition, default: []].append(sentAt)
+        }
         guard let response = await ask(request, errorCode: \.errorCode) else { return }
-        fetched = places
-        let termsNow = self.terms(of: places)
-        noteIdleness(of: places, isEmpty: !request.isRenewAck && Self.isEmpty(response))
+        fetched = partitions
+        let termsNow = self.terms(of: partitions)
+        noteIdleness(of: partitions, isEmpty: !request.isRenewAck && Self.isEmpty(response))
         group.noteFaults(of: worker.world)
-        for place in places.sorted() {
-            if let index = group.history.lostFetches[place]?.lastIndex(of: sentAt) {
-                group.history.lostFetches[place]?.remove(at: index)
+        for partition in partitions.sorted() {
+            if let index = group.history.lostFetches[partition]?.lastIndex(of: sentAt) {
+                group.history.lostFetches[partition]?.remove(at: index)
             }
-            let reply = response.responses.filter { $0.topicId == topicIDs[place] }
-                .flatMap(\.partitions).first { $0.partitionIndex == place.partition }
-            if let entry = pending.first(where: { $0.place == place }) {
+            let reply = response.responses.filter { $0.topicId == topicIDs[partition] }
+                .flatMap(\.partitions).first { $0.partitionIndex == partition.partition }
+            if let entry = pending.first(where: { $0.topicPartition == partition }) {
                 confirm(entry, errorCode: reply?.acknowledgeErrorCode)
             }
-            guard let reply, isSuccess(reply.errorCode, place) else { continue }
+            guard let reply, isSuccess(reply.errorCode, partition) else { continue }
             var fetch = ShareHistory.Fetch(
-                place,
+                partition,
                 session: number,
                 sentAt: sentAt,
                 arrivedAt: worker.now
             )
-            fetch.term = terms[place] == termsNow[place] ? terms[place] : nil
+            fetch.term = terms[partition] == termsNow[partition] ? terms[partition] : nil
             fetch.clocks = group.history.clocks
             take(reply, as: fetch)
         }
@@ -213,34 +218,35 @@ final class SimulatedShareSession: @unchecked Sendable {
         }
     }
 
-    private func noteIdleness(of places: Set<TopicPartition>, isEmpty: Bool) {
+    private func noteIdleness(of partitions: Set<TopicPartition>, isEmpty: Bool) {
         let continued = idleSpans
         idleSpans = [:]
-        for place in places where isEmpty && group.isCalm && place.topic == SharePlan.queue {
-            var spans = group.history.idleSpans[place] ?? []
-            let index = continued[place] ?? spans.count
+        for partition in partitions
+        where isEmpty && group.isCalm && partition.topic == SharePlan.queue {
+            var spans = group.history.idleSpans[partition] ?? []
+            let index = continued[partition] ?? spans.count
             if index == spans.count { spans.append(worker.now...worker.now) }
             spans[index] = spans[index].lowerBound...worker.now
-            (group.history.idleSpans[place], idleSpans[place]) = (spans, index)
+            (group.history.idleSpans[partition], idleSpans[partition]) = (spans, index)
         }
     }
 
     private func makeFetch(
-        of places: Set<TopicPartition>,
+        of partitions: Set<TopicPartition>,
         _ pending: [Pending]
     ) -> ShareFetchRequest {
         var request = ShareFetchRequest()
         (request.groupId, request.memberId) = (group.name, worker.memberID)
         (request.shareSessionEpoch, request.isRenewAck) = (epoch, Self.renews(pending))
         request.maxBytes = 0
-        let named = places.subtracting(fetched).union(pending.map(\.place))
-        request.topics = byTopic(named).map { id, places in
+        let named = partitions.subtracting(fetched).union(pending.map(\.topicPartition))
+        request.topics = byTopic(named).map { id, partitions in
             var topic = ShareFetchRequest.FetchTopic()
             topic.topicId = id
-            topic.partitions = places.map { place in
+            topic.partitions = partitions.map { topicPartition in
                 var partition = ShareFetchRequest.FetchPartition()
-                partition.partitionIndex = place.partition
-                let ranges = pending.first { $0.place == place }?.ranges ?? []
+                partition.partitionIndex = topicPartition.partition
+                let ranges = pending.first { $0.topicPartition == topicPartition }?.ranges ?? []
                 partition.acknowledgementBatches = ranges.map {
                     var batch = ShareFetchRequest.AcknowledgementBatch()
                     (batch.firstOffset, batch.lastOffset, batch.acknowledgeTypes) = $0
@@ -250,9 +256,11 @@ final class SimulatedShareSession: @unchecked Sendable {
             }
             return topic
         }
-        request.forgottenTopicsData = byTopic(fetched.subtracting(places)).map { id, places in
+        request.forgottenTopicsData = byTopic(fetched.subtracting(partitions)).map {
+            id,
+            partitions in
             var topic = ShareFetchRequest.ForgottenTopic()
-            (topic.topicId, topic.partitions) = (id, places.map(\.partition))
+            (topic.topicId, topic.partitions) = (id, partitions.map(\.partition))
             return topic
         }
         return request
@@ -261,12 +269,14 @@ final class SimulatedShareSession: @unchecked Sendable {
     /// The terms in which the node is the newest leader of these partitions.
     ///
     /// A late request of this member could end its session or use its locks, so after one it has none.
-    private func terms(of places: Set<TopicPartition>) -> [TopicPartition: UInt64] {
+    private func terms(of partitions: Set<TopicPartition>) -> [TopicPartition: UInt64] {
         guard !worker.uncertainNodes.contains(node.id) else { return [:] }
         let (world, image) = (worker.world, node.image)
         var terms: [TopicPartition: UInt64] = [:]
-        for place in places {
-            guard let id = image.topic(place.topic)?.partitions[Int(place.partition)].groupID else {
+        for partition in partitions {
+            guard
+                let id = image.topic(partition.topic)?.partitions[Int(partition.partition)].groupID
+            else {
                 continue
             }
             // A sole voter holds no election, so the world records no leader for it.
@@ -274,7 +284,7 @@ final class SimulatedShareSession: @unchecked Sendable {
             guard isAlone || world.newestLeader(of: id) == node.id,
                 let term = isAlone ? UInt64(node.incarnation) : world.newestTerm(of: id)
             else { continue }
-            terms[place] = term << 32 | world.shareLockDrops[id, default: 0]
+            terms[partition] = term << 32 | world.shareLockDrops[id, default: 0]
         }
         return terms
     }
@@ -285,7 +295,7 @@ final class SimulatedShareSession: @unchecked Sendable {
         for bytes in ReplicaView.split(response.records.joined() ?? ByteSlice()) {
             guard let batch = try? RecordBatch.framed(bytes), batch.isIntact,
                 let decoded = try? batch.records()
-            else { return report("a damaged batch of \(fetch.place)") }
+            else { return report("a damaged batch of \(fetch.topicPartition)") }
             for record in decoded where !batch.isControl {
                 records[record.offset.rawValue] = record
             }
@@ -298,7 +308,7 @@ final class SimulatedShareSession: @unchecked Sendable {
             next = range.lastOffset + 1
             for offset in range.firstOffset..<next {
                 let index = records[offset].map { _ in group.history.fetches.count }
-                held[fetch.place, default: [:]].updateValue(index, forKey: offset)
+                held[fetch.topicPartition, default: [:]].updateValue(index, forKey: offset)
                 guard let record = records[offset] else { continue }
                 fetch.deliveries.append(.init(record, count: Int(range.deliveryCount)))
                 if record.headers.contains(where: { $0.key == SharePlan.poisonHeader }) {
@@ -310,7 +320,7 @@ final class SimulatedShareSession: @unchecked Sendable {
             "\($0.firstOffset)-\($0.lastOffset) (\($0.deliveryCount))"
         }
         worker.narrate(
-            "gets \(ranges.joined(separator: ", ")) of \(fetch.place) from node \(node.id)"
+            "gets \(ranges.joined(separator: ", ")) of \(fetch.topicPartition) from node \(node.id)"
         )
         worker.world.counts.deliveries += fetch.deliveries.count
         group.history.fetches.append(fetch)
@@ -345,15 +355,17 @@ final class SimulatedShareSession: @unchecked Sendable {
             }
         }
         worker.uncertainNodes.insert(node.id)
-        for place in topicIDs.keys { client.forgetLeader(of: place) }
+        for partition in topicIDs.keys { client.forgetLeader(of: partition) }
         disconnect()
         return nil
     }
 
-    private func isSuccess(_ code: Int16, _ place: TopicPartition) -> Bool {
+    private func isSuccess(_ code: Int16, _ partition: TopicPartition) -> Bool {
         guard code != 0 else { return true }
-        if ErrorCode(rawValue: code)?.isRetriable != true { report("error \(code) for \(place)") }
-        client.forgetLeader(of: place)
+        if ErrorCode(rawValue: code)?.isRetriable != true {
+            report("error \(code) for \(partition)")
+        }
+        client.forgetLeader(of: partition)
         return false
     }
 

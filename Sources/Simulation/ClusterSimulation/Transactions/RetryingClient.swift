@@ -24,7 +24,7 @@ final class RetryingClient: @unchecked Sendable {
     /// The request had no effect, and the same node will take it soon.
     private static let busy: [ErrorCode] = [.concurrentTransactions, .unstableOffsetCommit]
 
-    let client: KafkaClient
+    let client: SimulatedClient
     private let requestTimeout: Int64
     private var coordinators: [Destination: Int32] = [:]
     private(set) var isClosed = false
@@ -32,7 +32,7 @@ final class RetryingClient: @unchecked Sendable {
     private(set) var lostResponses = 0
 
     init(_ name: String, requestTimeout: Int64, in world: ClusterWorld) {
-        client = KafkaClient(name, in: world)
+        client = SimulatedClient(name, in: world)
         self.requestTimeout = requestTimeout
     }
 
@@ -75,7 +75,7 @@ final class RetryingClient: @unchecked Sendable {
         if let known = coordinators[destination] { return known }
         let (key, kind): (String, CoordinatorKind)
         switch destination {
-        case .leader(let place): return await client.leader(of: place)
+        case .leader(let partition): return await client.leader(of: partition)
         case .groupCoordinator(let group): (key, kind) = (group, .group)
         case .transactionCoordinator(let id): (key, kind) = (id, .transaction)
         }
@@ -86,12 +86,12 @@ final class RetryingClient: @unchecked Sendable {
 
     private func forget(_ destination: Destination) {
         coordinators[destination] = nil
-        if case .leader(let place) = destination { client.forgetLeader(of: place) }
+        if case .leader(let partition) = destination { client.forgetLeader(of: partition) }
     }
 
     /// A group's offset once no transaction has one pending: -1 for none, `nil` without a response.
-    func stableOffset(group: String, of place: TopicPartition) async -> Int64? {
-        var request = OffsetFetchRequest(group: group, [place])
+    func stableOffset(group: String, of partition: TopicPartition) async -> Int64? {
+        var request = OffsetFetchRequest(group: group, [partition])
         request.requireStable = true
         let world = client.world
         world.record(.asksCommitted(process: client.name, group: group))
@@ -104,15 +104,15 @@ final class RetryingClient: @unchecked Sendable {
         guard case .done(let response) = outcome,
             let offset = response.topics.first?.partitions.first?.committedOffset
         else { return nil }
-        world.record(.committed(process: client.name, group: group, place, offset: offset))
+        world.record(.committed(process: client.name, group: group, partition, offset: offset))
         return offset
     }
 
-    func latestOffset(of place: TopicPartition, isolationLevel: Int8) async -> Int64? {
-        var request = PartitionReader.lookup(-1, in: place)
+    func latestOffset(of partition: TopicPartition, isolationLevel: Int8) async -> Int64? {
+        var request = PartitionReader.lookup(-1, in: partition)
         request.replicaId = -1
         request.isolationLevel = isolationLevel
-        let outcome = await send(request, version: 5, to: .leader(place), attempts: 3) {
+        let outcome = await send(request, version: 5, to: .leader(partition), attempts: 3) {
             $0.topics.first?.partitions.first?.errorCode
         }
         guard case .done(let response) = outcome else { return nil }

@@ -26,12 +26,12 @@ struct TransactionRequests: Sendable {
     }
 
     func add(
-        _ place: TopicPartition,
+        _ partition: TopicPartition,
         via client: RetryingClient
     ) async -> Outcome<AddPartitionsToTxnResponse> {
         var topic = AddPartitionsToTxnRequest.AddPartitionsToTxnTopic()
-        topic.name = place.topic
-        topic.partitions = [place.partition]
+        topic.name = partition.topic
+        topic.partitions = [partition.partition]
         var request = AddPartitionsToTxnRequest()
         request.v3AndBelowTransactionalId = transactionalID
         (request.v3AndBelowProducerId, request.v3AndBelowProducerEpoch) = (producerID, epoch)
@@ -51,15 +51,15 @@ struct TransactionRequests: Sendable {
 
     func produce(
         _ batch: RecordBatch,
-        to place: TopicPartition,
+        to partition: TopicPartition,
         via client: RetryingClient,
         attempts: Int = RetryingClient.maxAttempts
     ) async -> Outcome<ProduceResponse> {
         var part = ProduceRequest.PartitionProduceData()
-        part.index = place.partition
+        part.index = partition.partition
         part.records = ByteRope(batch.bytes)
         var topic = ProduceRequest.TopicProduceData()
-        topic.name = place.topic
+        topic.name = partition.topic
         topic.partitionData = [part]
         var request = ProduceRequest()
         request.transactionalId = transactionalID
@@ -67,24 +67,28 @@ struct TransactionRequests: Sendable {
         request.timeoutMs = Int32(application.requestTimeout / 1_000_000)
         request.topicData = [topic]
         let version: Int16 = isV2 ? 12 : 9
-        return await client.send(request, version: version, to: .leader(place), attempts: attempts)
-        {
+        return await client.send(
+            request,
+            version: version,
+            to: .leader(partition),
+            attempts: attempts
+        ) {
             $0.responses.first?.partitionResponses.first?.errorCode
         }
     }
 
     func commit(
         offset: Int64,
-        of place: TopicPartition,
+        of partition: TopicPartition,
         group: String,
         via client: RetryingClient,
         attempts: Int = RetryingClient.maxAttempts
     ) async -> Outcome<TxnOffsetCommitResponse> {
         var part = TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition()
-        part.partitionIndex = place.partition
+        part.partitionIndex = partition.partition
         part.committedOffset = offset
         var topic = TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic()
-        topic.name = place.topic
+        topic.name = partition.topic
         topic.partitions = [part]
         var request = TxnOffsetCommitRequest()
         request.transactionalId = transactionalID

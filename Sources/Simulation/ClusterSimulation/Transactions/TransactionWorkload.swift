@@ -15,11 +15,11 @@ final class TransactionWorkload: @unchecked Sendable {
     /// Describes what had not completed at the last check.
     private(set) var unfinished = ""
 
-    private var client: KafkaClient { auditor.client }
+    private var client: SimulatedClient { auditor.client }
     private var world: ClusterWorld { client.world }
 
     init(in world: ClusterWorld) {
-        auditor = RetryingClient("auditor", requestTimeout: KafkaClient.timeout, in: world)
+        auditor = RetryingClient("auditor", requestTimeout: SimulatedClient.timeout, in: world)
         applications = (world.transactions?.applications ?? []).enumerated().map {
             TransactionalApplication($0.offset, $0.element, in: world)
         }
@@ -81,11 +81,11 @@ final class TransactionWorkload: @unchecked Sendable {
                     "\(open.transactionalId) is in state \(open.transactionState) on node \(node)"
             }
         }
-        for place in world.transactionalPlaces {
-            guard let end = await auditor.latestOffset(of: place, isolationLevel: 0),
-                let stable = await auditor.latestOffset(of: place, isolationLevel: 1)
-            else { return "\(place) does not list its offsets" }
-            if stable < end { return "\(place) is stable up to \(stable), and ends at \(end)" }
+        for partition in world.transactionalPartitions {
+            guard let end = await auditor.latestOffset(of: partition, isolationLevel: 0),
+                let stable = await auditor.latestOffset(of: partition, isolationLevel: 1)
+            else { return "\(partition) does not list its offsets" }
+            if stable < end { return "\(partition) is stable up to \(stable), and ends at \(end)" }
         }
         return nil
     }

@@ -21,7 +21,7 @@ final class TransactionalApplication: @unchecked Sendable {
     /// any time.
     private var openInitializations = 0
     private var producerIDs: Set<Int64> = []
-    private let client: KafkaClient
+    private let client: SimulatedClient
     private var producers: [TransactionalProducer] = []
     private var isSupervising = true
 
@@ -30,11 +30,13 @@ final class TransactionalApplication: @unchecked Sendable {
     init(_ number: Int, _ plan: TransactionPlan.Application, in world: ClusterWorld) {
         id = Self.id(number)
         self.plan = plan
-        client = KafkaClient(id, in: world)
-        outputs = world.transactionalPlaces
-        let inputs = world.places + outputs
+        client = SimulatedClient(id, in: world)
+        outputs = world.transactionalPartitions
+        let inputs = world.topicPartitions + outputs
         let drawn = plan.consumes ? plan.input ?? inputs[client.generator.below(inputs.count)] : nil
-        input = world.origin?.state.offsets.first { $0.group == Self.id(number) }?.place ?? drawn
+        input =
+            world.origin?.state.offsets.first { $0.group == Self.id(number) }?.topicPartition
+            ?? drawn
     }
 
     static func id(_ number: Int) -> String { "app\(number)" }

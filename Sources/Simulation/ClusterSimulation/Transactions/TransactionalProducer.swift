@@ -41,7 +41,7 @@ final class TransactionalProducer: @unchecked Sendable {
     private var initializationsSeen = 0
     private(set) var hasEnded = false
 
-    private var client: KafkaClient { main.client }
+    private var client: SimulatedClient { main.client }
     private var world: ClusterWorld { client.world }
     private var plan: TransactionPlan.Application { requests.application }
     private var isRunning: Bool { !main.isClosed && !world.areProducersEnding }
@@ -133,12 +133,12 @@ final class TransactionalProducer: @unchecked Sendable {
 
     /// The offsets of the input that the next transaction covers; `nil` if it cannot begin yet.
     private func consume() async -> Range<Int64>? {
-        guard let place = application.input else { return 0..<0 }
+        guard let partition = application.input else { return 0..<0 }
         if input == nil {
-            guard let offset = await main.stableOffset(group: application.id, of: place) else {
+            guard let offset = await main.stableOffset(group: application.id, of: partition) else {
                 return nil
             }
-            input = PartitionReader(client.name, client, of: place, from: max(0, offset))
+            input = PartitionReader(client.name, client, of: partition, from: max(0, offset))
         }
         guard let input else { return nil }
         let from = input.position
@@ -147,19 +147,19 @@ final class TransactionalProducer: @unchecked Sendable {
     }
 
     private func write() async -> Bool {
-        let places = application.outputs.shuffled(using: &client.generator)
-        for place in places.prefix(1 + client.generator.below(places.count)) {
-            guard await add(place), let producer = requests.producer else { return false }
+        let partitions = application.outputs.shuffled(using: &client.generator)
+        for partition in partitions.prefix(1 + client.generator.below(partitions.count)) {
+            guard await add(partition), let producer = requests.producer else { return false }
             let count = chance(oneIn: 3) ? 3 : 1
-            let pipeline = (0..<count).map { _ in batches.next(for: place, as: producer) }
+            let pipeline = (0..<count).map { _ in batches.next(for: partition, as: producer) }
             guard await produce(pipeline) else { return false }
         }
         return true
     }
 
-    private func add(_ place: TopicPartition) async -> Bool {
+    private func add(_ partition: TopicPartition) async -> Bool {
         guard plan.version == .v1 else { return true }
-        return accept(await requests.add(place, via: main), "AddPartitionsToTxn") != nil
+        return accept(await requests.add(partition, via: main), "AddPartitionsToTxn") != nil
     }
 
     /// Sends all batches at once, and then in order those that were not acknowledged.
@@ -169,7 +169,7 @@ final class TransactionalProducer: @unchecked Sendable {
             Task(executorPreference: client.loop) {
                 let outcome = await requests.produce(
                     batch.records,
-                    to: batch.place,
+                    to: batch.topicPartition,
                     via: main,
                     attempts: 1
                 )
@@ -181,12 +181,21 @@ final class TransactionalProducer: @unchecked Sendable {
         for attempt in attempts { responses.append(await attempt.value) }
         for (batch, first) in zip(pipeline, responses) {
             remember {
-                _ = await requests.produce(batch.records, to: batch.place, via: $0, attempts: 1)
+                _ = await requests.produce(
+                    batch.records,
+                    to: batch.topicPartition,
+                    via: $0,
+                    attempts: 1
+                )
             }
             var response = first
             if response == nil {
-                let outcome = await requests.produce(batch.records, to: batch.place, via: main)
-                response = accept(outcome, "Produce to \(batch.place)")
+                let outcome = await requests.produce(
+                    batch.records,
+                    to: batch.topicPartition,
+                    via: main
+                )
+                response = accept(outcome, "Produce to \(batch.topicPartition)")
             }
             guard let response else { return false }
             batches.acknowledge(batch, response)
@@ -195,17 +204,23 @@ final class TransactionalProducer: @unchecked Sendable {
     }
 
     private func send(offsets: Range<Int64>) async -> Bool {
-        guard let place = application.input else { return true }
+        guard let partition = application.input else { return true }
         let (requests, group, end) = (requests, application.id, offsets.upperBound)
         if plan.version == .v1 {
             let outcome = await requests.add(group: group, via: main)
             guard accept(outcome, "AddOffsetsToTxn") != nil else { return false }
         }
-        record(.offsets(process: client.name, group: group, place, consumed: offsets))
+        record(.offsets(process: client.name, group: group, partition, consumed: offsets))
         remember {
-            _ = await requests.commit(offset: end, of: place, group: group, via: $0, attempts: 1)
+            _ = await requests.commit(
+                offset: end,
+                of: partition,
+                group: group,
+                via: $0,
+                attempts: 1
+            )
         }
-        let outcome = await requests.commit(offset: end, of: place, group: group, via: main)
+        let outcome = await requests.commit(offset: end, of: partition, group: group, via: main)
         return accept(outcome, "TxnOffsetCommit") != nil
     }
 
@@ -276,8 +291,8 @@ final class TransactionalProducer: @unchecked Sendable {
 
     /// Starts a write that races the abort of its transaction, or arrives well after it.
     private func beginLateWrite(_ consumed: Range<Int64>) async {
-        let place = application.outputs[client.generator.below(application.outputs.count)]
-        guard await add(place), let producer = requests.producer else { return }
+        let partition = application.outputs[client.generator.below(application.outputs.count)]
+        guard await add(partition), let producer = requests.producer else { return }
         let (requests, side, group) = (requests, side, application.id)
         let write: Duplicate
         if let input = application.input, !consumed.isEmpty, chance(oneIn: 3) {
@@ -293,8 +308,8 @@ final class TransactionalProducer: @unchecked Sendable {
                 )
             }
         } else {
-            let batch = batches.next(for: place, as: producer).records
-            write = { _ = await requests.produce(batch, to: place, via: $0, attempts: 1) }
+            let batch = batches.next(for: partition, as: producer).records
+            write = { _ = await requests.produce(batch, to: partition, via: $0, attempts: 1) }
         }
         let delay = Int64.milliseconds([1, 5, 30, 200][client.generator.below(4)])
         Task(executorPreference: client.loop) {

@@ -139,7 +139,7 @@ final class LedgerTopic: @unchecked Sendable {
                     && !world.filledDisks.contains($0.id)
             }
             for node in [leader] + followers.map(\.id) {
-                let replica = "\(topic.place(partition)) on node \(node)"
+                let replica = "\(topic.topicPartition(partition)) on node \(node)"
                 guard let (start, found) = await requests.read(partition, of: topic, on: node)
                 else { return "\(replica) cannot be read" }
                 if let offset = ledger.firstWrong(

@@ -33,7 +33,7 @@ struct UndoCalls {
     /// How long a node waits for the end of an undo or a purge.
     private static let wait = Int64.milliseconds(500)
 
-    let client: KafkaClient
+    let client: SimulatedClient
 
     private var world: ClusterWorld { client.world }
 

@@ -17,7 +17,7 @@ final class UndoRequests: @unchecked Sendable {
         let leaders: [Int32]
         let replicas: [[Int32]]
 
-        func place(_ partition: Int) -> TopicPartition {
+        func topicPartition(_ partition: Int) -> TopicPartition {
             TopicPartition(topic: name, partition: Int32(partition))
         }
     }
@@ -26,9 +26,9 @@ final class UndoRequests: @unchecked Sendable {
     /// So few that compaction removes most records.
     private static let keys = 5
 
-    let client: KafkaClient
+    let client: SimulatedClient
 
-    init(_ name: String, in world: ClusterWorld) { client = KafkaClient(name, in: world) }
+    init(_ name: String, in world: ClusterWorld) { client = SimulatedClient(name, in: world) }
 
     private func ask<Request: KafkaRequest>(
         _ node: Int32,
@@ -115,13 +115,13 @@ final class UndoRequests: @unchecked Sendable {
 
     /// The earliest offset by ListOffsets, if a fetch below it is out of range.
     func start(of partition: Int, of topic: Topic) async -> Int64? {
-        let (leader, place) = (topic.leaders[partition], topic.place(partition))
-        let listed = await ask(leader, PartitionReader.lookup(-2, in: place), 5)
+        let (leader, topicPartition) = (topic.leaders[partition], topic.topicPartition(partition))
+        let listed = await ask(leader, PartitionReader.lookup(-2, in: topicPartition), 5)
         guard let found = listed?.topics.first?.partitions.first, found.errorCode == 0 else {
             return nil
         }
         guard found.offset > 0 else { return found.offset }
-        let below = PartitionReader.request(place, found.offset - 1, waitMilliseconds: 0)
+        let below = PartitionReader.request(topicPartition, found.offset - 1, waitMilliseconds: 0)
         let error = await ask(leader, below, 11)?.responses.first?.partitions.first?.errorCode
         return error == ErrorCode.offsetOutOfRange.rawValue ? found.offset : nil
     }
@@ -132,7 +132,8 @@ final class UndoRequests: @unchecked Sendable {
         of topic: Topic,
         on node: Int32
     ) async -> (start: Int64, names: [Int64: String])? {
-        guard let held = await ReplicaView.batches(client, node, topic.place(partition)) else {
+        guard let held = await ReplicaView.batches(client, node, topic.topicPartition(partition))
+        else {
             return nil
         }
         var names: [Int64: String] = [:]

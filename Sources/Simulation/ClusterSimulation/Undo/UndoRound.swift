@@ -52,7 +52,7 @@ final class UndoRound: @unchecked Sendable {
     private let acceptsMissing: Bool
     private let prefersOtherName: Bool
 
-    private var client: KafkaClient { requests.client }
+    private var client: SimulatedClient { requests.client }
     private var world: ClusterWorld { client.world }
     private var otherName: String { topic.name + "-back" }
 

@@ -144,11 +144,11 @@ final class UndoWorkload: @unchecked Sendable {
     private func checkErased(_ erased: Set<String>) {
         guard !erased.isEmpty else { return }
         CoverageMark.erasureChecked.hit()
-        func check(_ bytes: [UInt8], of place: @autoclosure () -> String) {
+        func check(_ bytes: [UInt8], of location: @autoclosure () -> String) {
             guard let name = UndoLedger.names(in: bytes).first(where: erased.contains) else {
                 return
             }
-            world.report(.purgedRecordKept, "\(place()) holds \(name)")
+            world.report(.purgedRecordKept, "\(location()) holds \(name)")
         }
         for node in world.nodes {
             for path in node.disk.paths {

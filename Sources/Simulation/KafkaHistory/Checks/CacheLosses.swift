@@ -15,19 +15,23 @@ struct CacheLosses {
     init(_ events: [HistoryEvent], compacted: Set<String>) {
         self.compacted = compacted
         for event in events {
-            guard case .cacheLoss(let place, let offsets, let since) = event.what else { continue }
-            losses[place, default: []].append(Loss(offsets: offsets, since: since))
+            guard case .cacheLoss(let partition, let offsets, let since) = event.what else {
+                continue
+            }
+            losses[partition, default: []].append(Loss(offsets: offsets, since: since))
         }
     }
 
-    func skipped(in place: TopicPartition) -> [Range<Int64>] { losses[place]?.map(\.offsets) ?? [] }
-
-    func covers(_ offset: Int64, of place: TopicPartition) -> Bool {
-        loss(at: offset, of: place) != nil
+    func skipped(in partition: TopicPartition) -> [Range<Int64>] {
+        losses[partition]?.map(\.offsets) ?? []
     }
 
-    private func loss(at offset: Int64, of place: TopicPartition) -> Loss? {
-        losses[place]?.first { $0.offsets.contains(offset) }
+    func covers(_ offset: Int64, of partition: TopicPartition) -> Bool {
+        loss(at: offset, of: partition) != nil
+    }
+
+    private func loss(at offset: Int64, of partition: TopicPartition) -> Loss? {
+        losses[partition]?.first { $0.offsets.contains(offset) }
     }
 
     /// Calls `body` for each acknowledgement of a skipped offset, with its index in `events`.
@@ -40,8 +44,8 @@ struct CacheLosses {
         for (now, event) in events.enumerated() {
             _ = (produces.take(event), transactions.take(event, at: now))
             guard case .sent(.ok, let process, let id, _, let offset) = event.what,
-                let produce = produces.produce(process, id), let place = produce.place,
-                let loss = loss(at: offset, of: place)
+                let produce = produces.produce(process, id), let partition = produce.topicPartition,
+                let loss = loss(at: offset, of: partition)
             else { continue }
             let isSynced = produces.producer(process).acks == .all && event.time < loss.since
             body(now, produce, loss, isSynced, transactions.transaction(of: produce) != nil)
@@ -65,9 +69,11 @@ struct CacheLosses {
     func withoutLostRecords(_ events: [HistoryEvent]) -> [HistoryEvent] {
         guard !losses.isEmpty else { return events }
         var kept = events.map { event in
-            guard case .poll(let process, let place, let entries) = event.what else { return event }
-            let left = entries.filter { !covers($0.offset, of: place) }
-            return HistoryEvent(time: event.time, .poll(process: process, place, left))
+            guard case .poll(let process, let partition, let entries) = event.what else {
+                return event
+            }
+            let left = entries.filter { !covers($0.offset, of: partition) }
+            return HistoryEvent(time: event.time, .poll(process: process, partition, left))
         }
         forEachAcknowledgement(in: events) { now, produce, _, _, _ in
             kept[now] = HistoryEvent(

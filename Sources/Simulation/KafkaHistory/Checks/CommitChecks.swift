@@ -7,7 +7,7 @@ import KafkaProtocol
 struct CommitChecks {
     private struct Register: Hashable {
         let group: String
-        let place: TopicPartition
+        let topicPartition: TopicPartition
     }
 
     private struct Writer: Hashable {
@@ -39,19 +39,19 @@ struct CommitChecks {
         var checks = CommitChecks()
         for (now, event) in events.enumerated() {
             switch event.what {
-            case .commit(let phase, let process, let group, let place, let offset):
-                let register = Register(group: group, place: place)
+            case .commit(let phase, let process, let group, let partition, let offset):
+                let register = Register(group: group, topicPartition: partition)
                 checks.take(phase, Writer(process: process, register: register), offset, now)
             case .asksCommitted(let process, let group):
                 checks.asked[Question(process: process, group: group)] = now
-            case .committed(let process, let group, let place, let offset):
+            case .committed(let process, let group, let partition, let offset):
                 let began = checks.asked[Question(process: process, group: group)] ?? now
-                let register = Register(group: group, place: place)
+                let register = Register(group: group, topicPartition: partition)
                 guard let possible = checks.possible(register, since: began) else { continue }
                 if !possible.contains(offset) {
                     violate(
                         .committedOffsetLost,
-                        "group \(group) is at \(offset) of \(place), expected one of"
+                        "group \(group) is at \(offset) of \(partition), expected one of"
                             + " \(possible.sorted())"
                     )
                 }

@@ -26,7 +26,7 @@ struct CompactedLog {
         var end: Int64?
     }
 
-    let place: TopicPartition
+    let topicPartition: TopicPartition
     /// By ascending offset.
     private(set) var records: [Record] = []
     /// Where the evidence contradicts itself.
@@ -37,8 +37,8 @@ struct CompactedLog {
     /// The highest offset whose record nobody has seen.
     private var lastUnseenOffset = Int64.max
 
-    init(_ place: TopicPartition, _ evidence: Evidence) {
-        self.place = place
+    init(_ topicPartition: TopicPartition, _ evidence: Evidence) {
+        self.topicPartition = topicPartition
         let known = locate(evidence)
         records = known.values.sorted { $0.entry.offset < $1.entry.offset }
         var firstSent: [String?: Int64] = [:]
@@ -78,7 +78,10 @@ struct CompactedLog {
             let record = Record(entry: entry, isAcknowledged: false, sentAt: sentAt ?? 0)
             if sentAt == nil {
                 contradictions.append(
-                    HistoryViolation(.phantomRecord, "\(place): nobody sent \(record.name)")
+                    HistoryViolation(
+                        .phantomRecord,
+                        "\(topicPartition): nobody sent \(record.name)"
+                    )
                 )
             }
             add(record, to: &known)
@@ -93,7 +96,10 @@ struct CompactedLog {
         }
         let both = [other.entry, record.entry].map { "\($0.key ?? "null")=\($0.value ?? "null")" }
         contradictions.append(
-            HistoryViolation(.inconsistentOffset, "\(place) at \(record.entry.offset): \(both)")
+            HistoryViolation(
+                .inconsistentOffset,
+                "\(topicPartition) at \(record.entry.offset): \(both)"
+            )
         )
     }
 

@@ -37,13 +37,14 @@ struct CompactionChecks {
         }
         var evidence: [TopicPartition: CompactedLog.Evidence] = [:]
         for event in events {
-            guard case .poll(_, let place, let entries) = event.what, delays[place.topic] != nil
+            guard case .poll(_, let partition, let entries) = event.what,
+                delays[partition.topic] != nil
             else { continue }
-            evidence[place, default: .init()].seen += entries
+            evidence[partition, default: .init()].seen += entries
         }
-        for (place, all) in replicas where delays[place.topic] != nil {
-            evidence[place, default: .init()].seen += all.flatMap(\.sortedRecords)
-            evidence[place]?.end = all.map(\.high).max()
+        for (partition, all) in replicas where delays[partition.topic] != nil {
+            evidence[partition, default: .init()].seen += all.flatMap(\.sortedRecords)
+            evidence[partition]?.end = all.map(\.high).max()
         }
         for produce in ledger.produces where delays[produce.topic] != nil {
             // Compaction treats an aborted record as if it had never been written.
@@ -53,32 +54,35 @@ struct CompactionChecks {
                 outcome == .committed
                 ? ledger.acknowledgedOffset(of: produce, hasFaults: hasFaults) : nil
             // Without an acknowledgement, the partition that the producer chose may be unknown.
-            let places =
-                produce.place.map { [$0] } ?? evidence.keys.filter { $0.topic == produce.topic }
-            for place in places {
-                evidence[place, default: .init()].produces.append((produce, offset))
+            let partitions =
+                produce.topicPartition.map { [$0] }
+                ?? evidence.keys.filter { $0.topic == produce.topic }
+            for partition in partitions {
+                evidence[partition, default: .init()].produces.append((produce, offset))
             }
         }
-        for (place, found) in evidence { logs[place] = CompactedLog(place, found) }
+        for (partition, found) in evidence { logs[partition] = CompactedLog(partition, found) }
     }
 
-    var sortedLogs: [CompactedLog] { logs.values.sorted { $0.place < $1.place } }
+    var sortedLogs: [CompactedLog] { logs.values.sorted { $0.topicPartition < $1.topicPartition } }
 
     mutating func check(_ violate: (HistoryViolation.Rule, String) -> Void) {
         for log in sortedLogs {
             for found in log.contradictions
-            where found.rule != .phantomRecord || produced.contains(log.place.topic) {
+            where found.rule != .phantomRecord || produced.contains(log.topicPartition.topic) {
                 violate(found.rule, found.what)
             }
         }
         for event in events { checkConsumer(event, violate) }
         let end = events.last?.time ?? 0
         for log in sortedLogs {
-            for replica in replicas[log.place] ?? [] { check(replica, log, at: end, violate) }
+            for replica in replicas[log.topicPartition] ?? [] {
+                check(replica, log, at: end, violate)
+            }
         }
         for event in events {
-            guard case .cleaned(let place, let offset) = event.what else { continue }
-            checkCleaned(replicas[place] ?? [], below: offset, violate)
+            guard case .cleaned(let partition, let offset) = event.what else { continue }
+            checkCleaned(replicas[partition] ?? [], below: offset, violate)
         }
     }
 
@@ -95,7 +99,7 @@ struct CompactionChecks {
         at time: Int64,
         _ violate: Violate
     ) {
-        guard let delays = delays[log.place.topic] else { return }
+        guard let delays = delays[log.topicPartition.topic] else { return }
         let isLastTombstone = record.isTombstone && !log.mayBeSuperseded(record, at: time)
         let least = max(delays.minLag, isLastTombstone ? delays.deleteRetention : 0)
         guard Self.isWithin(least, from: record.sentAt, to: time) else { return }
@@ -106,14 +110,14 @@ struct CompactionChecks {
 
     private mutating func checkConsumer(_ event: HistoryEvent, _ violate: Violate) {
         switch event.what {
-        case .assign(let process, let place, let offset) where logs[place] != nil:
-            passes[Reader(process: process, place: place)] = Pass(
+        case .assign(let process, let partition, let offset) where logs[partition] != nil:
+            passes[Reader(process: process, topicPartition: partition)] = Pass(
                 position: offset,
                 began: event.time
             )
-        case .poll(let process, let place, let entries):
-            guard let log = logs[place], let first = entries.first else { return }
-            let reader = Reader(process: process, place: place)
+        case .poll(let process, let partition, let entries):
+            guard let log = logs[partition], let first = entries.first else { return }
+            let reader = Reader(process: process, topicPartition: partition)
             // Without an `assign`, nobody knows when it began.
             var pass =
                 passes.removeValue(forKey: reader) ?? Pass(position: first.offset, began: .min)
@@ -121,7 +125,7 @@ struct CompactionChecks {
                 if entry.offset < pass.position {
                     violate(
                         .pollOutOfOrder,
-                        "\(process) read offset \(entry.offset) of \(place), expected \(pass.position)"
+                        "\(process) read offset \(entry.offset) of \(partition), expected \(pass.position)"
                     )
                 }
                 checkSkip(
@@ -141,10 +145,13 @@ struct CompactionChecks {
                 }
             }
             passes[reader] = pass
-        case .finished(let process, let place):
-            guard let log = logs[place], let end = replicas[place]?.first?.high else { return }
+        case .finished(let process, let partition):
+            guard let log = logs[partition], let end = replicas[partition]?.first?.high else {
+                return
+            }
             let pass =
-                passes[Reader(process: process, place: place)] ?? Pass(position: 0, began: .min)
+                passes[Reader(process: process, topicPartition: partition)]
+                ?? Pass(position: 0, began: .min)
             checkSkip(pass, of: process, to: end, in: log, at: event.time, .unseenRecords, violate)
         default: break
         }
@@ -159,8 +166,8 @@ struct CompactionChecks {
         _ unexplained: HistoryViolation.Rule,
         _ violate: Violate
     ) {
-        guard pass.position < offset, let delays = delays[log.place.topic] else { return }
-        var who: String { "\(process), reading \(log.place)," }
+        guard pass.position < offset, let delays = delays[log.topicPartition.topic] else { return }
+        var who: String { "\(process), reading \(log.topicPartition)," }
         for record in log.records(from: pass.position) {
             guard record.entry.offset < offset else { break }
             if !log.mayBeSuperseded(record, at: time) {

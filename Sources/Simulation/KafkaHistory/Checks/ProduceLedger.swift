@@ -19,7 +19,7 @@ struct ProduceLedger {
         var outcome = HistoryEvent.Phase.unknown
         var offset: Int64?
 
-        var place: TopicPartition? {
+        var topicPartition: TopicPartition? {
             partition.map { TopicPartition(topic: topic, partition: $0) }
         }
 

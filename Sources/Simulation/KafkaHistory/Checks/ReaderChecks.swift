@@ -3,7 +3,7 @@ import KafkaProtocol
 /// One consumer of one partition.
 struct Reader: Hashable {
     let process: String
-    let place: TopicPartition
+    let topicPartition: TopicPartition
 }
 
 /// Checks the records that consumers read from topics that are not compacted.
@@ -35,20 +35,24 @@ struct ReaderChecks {
     ) {
         for event in events {
             switch event.what {
-            case .assign(let process, let place, let offset):
-                positions[Reader(process: process, place: place)] = offset
-            case .poll(let process, let place, let entries) where !compacted.contains(place.topic):
+            case .assign(let process, let topicPartition, let offset):
+                positions[Reader(process: process, topicPartition: topicPartition)] = offset
+            case .poll(let process, let topicPartition, let entries)
+            where !compacted.contains(topicPartition.topic):
                 for entry in entries {
-                    check(entry, Reader(process: process, place: place), violate)
+                    check(entry, Reader(process: process, topicPartition: topicPartition), violate)
                 }
-            case .finished(let process, let place) where !compacted.contains(place.topic):
-                let position = positions[Reader(process: process, place: place)] ?? 0
-                guard let final = finals[place], final.nextOffset(from: position) < final.high,
-                    !transactional.contains(place.topic)
+            case .finished(let process, let topicPartition)
+            where !compacted.contains(topicPartition.topic):
+                let position =
+                    positions[Reader(process: process, topicPartition: topicPartition)] ?? 0
+                guard let final = finals[topicPartition],
+                    final.nextOffset(from: position) < final.high,
+                    !transactional.contains(topicPartition.topic)
                 else { continue }
                 violate(
                     .unseenRecords,
-                    "\(process) read \(place) to \(position); it ends at \(final.high)"
+                    "\(process) read \(topicPartition) to \(position); it ends at \(final.high)"
                 )
             default: continue
             }
@@ -60,24 +64,26 @@ struct ReaderChecks {
         _ reader: Reader,
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
-        let maySkip = transactional.contains(reader.place.topic)
-        if let expected = positions[reader].map(losses.skipped(in: reader.place).nextOffset),
+        let maySkip = transactional.contains(reader.topicPartition.topic)
+        if let expected = positions[reader].map(
+            losses.skipped(in: reader.topicPartition).nextOffset
+        ),
             maySkip ? entry.offset < expected : entry.offset != expected
         {
             violate(
                 .pollOutOfOrder,
-                "\(reader.process) read offset \(entry.offset) of \(reader.place),"
+                "\(reader.process) read offset \(entry.offset) of \(reader.topicPartition),"
                     + " expected \(expected)"
             )
         }
         positions[reader] = entry.offset + 1
-        guard let final = finals[reader.place], entry.offset >= final.low,
+        guard let final = finals[reader.topicPartition], entry.offset >= final.low,
             final.records[entry.offset] != entry
         else { return }
         violate(
             .readRecordLost,
             "\(reader.process) read \(entry.key ?? "null") at offset \(entry.offset) of"
-                + " \(reader.place), where there is \(final.records[entry.offset]?.key ?? "nothing")"
+                + " \(reader.topicPartition), where there is \(final.records[entry.offset]?.key ?? "nothing")"
         )
     }
 }

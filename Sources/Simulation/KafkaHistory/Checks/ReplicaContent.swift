@@ -4,7 +4,7 @@ import KafkaProtocol
 /// What one node holds of one partition at rest.
 struct ReplicaContent {
     let node: Int32
-    let place: TopicPartition
+    let topicPartition: TopicPartition
     let low: Int64
     let high: Int64
     /// Offsets may then be without records, and replicas may be cleaned to different points.
@@ -20,7 +20,7 @@ struct ReplicaContent {
 
     init(
         _ node: Int32,
-        _ place: TopicPartition,
+        _ topicPartition: TopicPartition,
         _ low: Int64,
         _ high: Int64,
         _ raw: [ByteSlice],
@@ -30,7 +30,7 @@ struct ReplicaContent {
         self.skipped = skipped
         self.isCompacted = isCompacted
         self.node = node
-        self.place = place
+        self.topicPartition = topicPartition
         self.low = low
         self.high = high
         for bytes in raw { take(bytes) }
@@ -41,7 +41,7 @@ struct ReplicaContent {
 
     var transactional: [MarkerMatcher.Record] { markers.records }
 
-    var name: String { "\(place) on node \(node)" }
+    var name: String { "\(topicPartition) on node \(node)" }
 
     private mutating func take(_ bytes: ByteSlice) {
         do {
@@ -161,7 +161,7 @@ struct ReplicaContent {
         if high != other.high {
             violate(
                 .replicasDiffer,
-                "\(place) has high watermarks \(high) on node \(node) and"
+                "\(topicPartition) has high watermarks \(high) on node \(node) and"
                     + " \(other.high) on node \(other.node)"
             )
         }
@@ -176,7 +176,7 @@ struct ReplicaContent {
             guard let twin = theirs[batch.baseOffset.rawValue], twin.bytes == batch.bytes else {
                 violate(
                     .replicasDiffer,
-                    "\(place) at \(batch.baseOffset): nodes \(node) and \(other.node)"
+                    "\(topicPartition) at \(batch.baseOffset): nodes \(node) and \(other.node)"
                 )
                 return
             }
@@ -185,7 +185,7 @@ struct ReplicaContent {
         if left > 0 {
             violate(
                 .replicasDiffer,
-                "\(place): node \(other.node) has \(left) batches that node \(node) has not"
+                "\(topicPartition): node \(other.node) has \(left) batches that node \(node) has not"
             )
         }
     }
@@ -208,7 +208,7 @@ struct ReplicaContent {
             else { continue }
             return violate(
                 .replicasDiffer,
-                "\(place) at \(batch.baseOffset): nodes \(node) and \(other.node)"
+                "\(topicPartition) at \(batch.baseOffset): nodes \(node) and \(other.node)"
             )
         }
     }

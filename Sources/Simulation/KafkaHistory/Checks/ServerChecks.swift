@@ -12,15 +12,14 @@ enum ServerChecks {
             let process: String
             let node: Int32
             let incarnation: Int
-            let place: TopicPartition
+            let topicPartition: TopicPartition
             let isHigh: Bool
         }
         var newest: [View: Int64] = [:]
         for event in events {
             guard
-                case .watermark(let who, let node, let lifetime, let place, let low, let high) =
-                    event
-                    .what
+                case .watermark(let who, let node, let lifetime, let id, let low, let high) =
+                    event.what
             else { continue }
             for (value, isHigh) in [(low, false), (high, true)] {
                 guard let value else { continue }
@@ -28,13 +27,13 @@ enum ServerChecks {
                     process: who,
                     node: node,
                     incarnation: lifetime,
-                    place: place,
+                    topicPartition: id,
                     isHigh: isHigh
                 )
                 if let before = newest[view], value < before {
                     violate(
                         .watermarkGoingBack,
-                        "\(isHigh ? "high" : "low") of \(place) on node \(node) went from"
+                        "\(isHigh ? "high" : "low") of \(id) on node \(node) went from"
                             + " \(before) to \(value) for \(who)"
                     )
                 }
@@ -49,19 +48,19 @@ enum ServerChecks {
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
         struct PartitionEpoch: Hashable {
-            let place: TopicPartition
+            let topicPartition: TopicPartition
             let epoch: Int32
         }
         var leaders: [PartitionEpoch: Int32] = [:]
         for event in events {
-            guard case .leader(let node, let place, let epoch) = event.what else { continue }
-            let partitionEpoch = PartitionEpoch(place: place, epoch: epoch)
+            guard case .leader(let node, let partition, let epoch) = event.what else { continue }
+            let partitionEpoch = PartitionEpoch(topicPartition: partition, epoch: epoch)
             let known = leaders[partitionEpoch] ?? node
             leaders[partitionEpoch] = known
             if known != node {
                 violate(
                     .twoLeaders,
-                    "nodes \(known) and \(node) both led \(place) in epoch \(epoch)"
+                    "nodes \(known) and \(node) both led \(partition) in epoch \(epoch)"
                 )
             }
         }

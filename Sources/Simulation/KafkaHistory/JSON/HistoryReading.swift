@@ -69,14 +69,14 @@ package enum HistoryReading {
                 process: try fields.text("process"),
                 node: Int32(clamping: fields.optional("node") ?? 0),
                 incarnation: Int(fields.optional("incarnation") ?? 0),
-                try fields.place(),
+                try fields.topicPartition(),
                 low: fields.optional("low"),
                 high: fields.optional("high")
             )
         case "leader":
             return .leader(
                 node: Int32(clamping: try fields.number("node")),
-                try fields.place(),
+                try fields.topicPartition(),
                 epoch: Int32(clamping: try fields.number("epoch"))
             )
         case "create_topic":
@@ -92,12 +92,13 @@ package enum HistoryReading {
                 deleteRetention: fields.optional("delete_retention_ms") ?? 0
             )
             return .compacted(topic: try fields.text("topic"), delays)
-        case "cleaned": return .cleaned(try fields.place(), offset: try fields.number("offset"))
+        case "cleaned":
+            return .cleaned(try fields.topicPartition(), offset: try fields.number("offset"))
         case "cache_loss":
             let (first, end) = (try fields.number("from"), try fields.number("offset"))
             guard first <= end else { throw fields.wrong("offset") }
             let since = fields.optional("since") ?? .min
-            return .cacheLoss(try fields.place(), offsets: first..<end, since: since)
+            return .cacheLoss(try fields.topicPartition(), offsets: first..<end, since: since)
         case "topics": return .topics(try topics(fields))
         case "commit", "committed", "asks_committed": return try commit(fields)
         case "fault": return .fault(fields.word("fault") ?? "fault")
@@ -133,11 +134,11 @@ package enum HistoryReading {
 
     private static func reader(_ fields: Fields) throws(MalformedHistory) -> HistoryEvent.What {
         let process = try fields.text("process")
-        let place = try fields.place()
+        let partition = try fields.topicPartition()
         switch try fields.text("op") {
         case "assign":
-            return .assign(process: process, place, offset: try fields.number("offset"))
-        case "finished": return .finished(process: process, place)
+            return .assign(process: process, partition, offset: try fields.number("offset"))
+        case "finished": return .finished(process: process, partition)
         default:
             var entries: [HistoryEvent.Entry] = []
             for value in try fields.list("records") {
@@ -148,7 +149,7 @@ package enum HistoryReading {
                     HistoryEvent.Entry(offset: offset, key: parts[1].word, value: parts[2].word)
                 )
             }
-            return .poll(process: process, place, entries)
+            return .poll(process: process, partition, entries)
         }
     }
 
@@ -173,7 +174,7 @@ package enum HistoryReading {
             return .committed(
                 process: process,
                 group: group,
-                try fields.place(),
+                try fields.topicPartition(),
                 offset: try fields.number("offset")
             )
         default:
@@ -181,7 +182,7 @@ package enum HistoryReading {
                 try fields.phase(),
                 process: process,
                 group: group,
-                try fields.place(),
+                try fields.topicPartition(),
                 offset: try fields.number("offset")
             )
         }
@@ -201,7 +202,7 @@ package enum HistoryReading {
             return .offsets(
                 process: process,
                 group: group,
-                try fields.place(),
+                try fields.topicPartition(),
                 consumed: from..<end
             )
         default: return .commit(try fields.phase(), process: process)
@@ -218,7 +219,7 @@ package enum HistoryReading {
         }
         return .replica(
             node: Int32(clamping: try fields.number("node")),
-            try fields.place(),
+            try fields.topicPartition(),
             low: try fields.number("low"),
             high: try fields.number("high"),
             batches: batches
@@ -267,7 +268,7 @@ private struct Fields {
         return phase
     }
 
-    func place() throws(MalformedHistory) -> TopicPartition {
+    func topicPartition() throws(MalformedHistory) -> TopicPartition {
         TopicPartition(
             topic: try text("topic"),
             partition: Int32(clamping: try number("partition"))

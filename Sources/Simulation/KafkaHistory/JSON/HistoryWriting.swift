@@ -13,8 +13,8 @@ extension HistoryEvent {
 
     private typealias Members = [(name: String, value: JSONValue)]
 
-    private static func members(_ place: TopicPartition) -> Members {
-        [("topic", .string(place.topic)), ("partition", .integer(place.partition))]
+    private static func members(_ partition: TopicPartition) -> Members {
+        [("topic", .string(partition.topic)), ("partition", .integer(partition.partition))]
     }
 
     private static func fields(of what: What) -> (String, Members) {
@@ -39,13 +39,14 @@ extension HistoryEvent {
                 ]
             )
         case .begin(let process): return ("begin_transaction", [("process", .string(process))])
-        case .offsets(let process, let group, let place, let consumed):
+        case .offsets(let process, let group, let partition, let consumed):
             let range: Members = [
                 ("from", .integer(consumed.lowerBound)), ("offset", .integer(consumed.upperBound)),
             ]
             return (
                 "send_offsets",
-                [("process", .string(process)), ("group", .string(group))] + members(place) + range
+                [("process", .string(process)), ("group", .string(group))] + members(partition)
+                    + range
             )
         case .commit(let phase, let process):
             return (
@@ -100,39 +101,43 @@ extension HistoryEvent {
 
     private static func reading(_ what: What) -> (String, Members) {
         switch what {
-        case .assign(let process, let place, let offset):
+        case .assign(let process, let partition, let offset):
             return (
                 "assign",
-                [("process", .string(process))] + members(place) + [("offset", .integer(offset))]
+                [("process", .string(process))] + members(partition) + [
+                    ("offset", .integer(offset))
+                ]
             )
-        case .poll(let process, let place, let entries):
+        case .poll(let process, let partition, let entries):
             let records = entries.map {
                 JSONValue.array([.integer($0.offset), .optional($0.key), .optional($0.value)])
             }
             return (
                 "poll",
-                [("process", .string(process))] + members(place) + [("records", .array(records))]
+                [("process", .string(process))] + members(partition) + [
+                    ("records", .array(records))
+                ]
             )
-        case .finished(let process, let place):
-            return ("finished", [("process", .string(process))] + members(place))
+        case .finished(let process, let partition):
+            return ("finished", [("process", .string(process))] + members(partition))
         default: preconditionFailure("no event of a consumer")
         }
     }
 
     private static func committing(_ what: What) -> (String, Members) {
         switch what {
-        case .commit(let phase, let process, let group, let place, let offset):
+        case .commit(let phase, let process, let group, let partition, let offset):
             return (
                 "commit",
                 [
                     ("event", .string(phase.rawValue)), ("process", .string(process)),
                     ("group", .string(group)),
-                ] + members(place) + [("offset", .integer(offset))]
+                ] + members(partition) + [("offset", .integer(offset))]
             )
-        case .committed(let process, let group, let place, let offset):
+        case .committed(let process, let group, let partition, let offset):
             return (
                 "committed",
-                [("process", .string(process)), ("group", .string(group))] + members(place)
+                [("process", .string(process)), ("group", .string(group))] + members(partition)
                     + [("offset", .integer(offset))]
             )
         case .asksCommitted(let process, let group):
@@ -145,17 +150,18 @@ extension HistoryEvent {
 
     private static func serving(_ what: What) -> (String, Members) {
         switch what {
-        case .watermark(let process, let node, let incarnation, let place, let low, let high):
+        case .watermark(let process, let node, let incarnation, let partition, let low, let high):
             return (
                 "watermark",
                 [
                     ("process", .string(process)), ("node", .integer(node)),
                     ("incarnation", .integer(incarnation)),
-                ] + members(place) + [("low", .optional(low)), ("high", .optional(high))]
+                ] + members(partition) + [("low", .optional(low)), ("high", .optional(high))]
             )
-        case .leader(let node, let place, let epoch):
+        case .leader(let node, let partition, let epoch):
             return (
-                "leader", [("node", .integer(node))] + members(place) + [("epoch", .integer(epoch))]
+                "leader",
+                [("node", .integer(node))] + members(partition) + [("epoch", .integer(epoch))]
             )
         case .createTopic(let phase, let topic, let partitions):
             return (
@@ -174,24 +180,24 @@ extension HistoryEvent {
                     ("delete_retention_ms", .integer(delays.deleteRetention)),
                 ]
             )
-        case .cleaned(let place, let offset):
-            return ("cleaned", members(place) + [("offset", .integer(offset))])
-        case .cacheLoss(let place, let offsets, let since):
+        case .cleaned(let partition, let offset):
+            return ("cleaned", members(partition) + [("offset", .integer(offset))])
+        case .cacheLoss(let partition, let offsets, let since):
             let range: Members = [
                 ("from", .integer(offsets.lowerBound)), ("offset", .integer(offsets.upperBound)),
             ]
-            return ("cache_loss", members(place) + range + [("since", .integer(since))])
+            return ("cache_loss", members(partition) + range + [("since", .integer(since))])
         case .topics(let topics):
             return (
                 "topics",
                 [("topics", .object(topics.map { ($0.name, .integer($0.partitions)) }))]
             )
         case .fault(let fault): return ("fault", [("fault", .string(fault))])
-        case .replica(let node, let place, let low, let high, let batches):
+        case .replica(let node, let partition, let low, let high, let batches):
             let encoded = batches.map { JSONValue.string(Base64.standard.encode($0.array)) }
             return (
                 "replica",
-                [("node", .integer(node))] + members(place) + [
+                [("node", .integer(node))] + members(partition) + [
                     ("low", .integer(low)), ("high", .integer(high)), ("batches", .array(encoded)),
                 ]
             )

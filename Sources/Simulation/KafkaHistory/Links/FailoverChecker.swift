@@ -22,28 +22,31 @@ package enum FailoverChecker {
         for case .compacted(let topic, _) in events.map(\.what) { compacted.insert(topic) }
         let (produces, outcomes) = readTransactions(events, compacted: compacted)
         var aborted: [TopicPartition: Set<Int64>] = [:]
-        for log in logs where outcomes.ledger.topics.contains(log.place.topic) {
-            let records = SavedRecords(log, isCompacted: compacted.contains(log.place.topic))
-            aborted[log.place, default: []].formUnion(records.aborted.map(\.offset))
+        for log in logs where outcomes.ledger.topics.contains(log.topicPartition.topic) {
+            let records = SavedRecords(
+                log,
+                isCompacted: compacted.contains(log.topicPartition.topic)
+            )
+            aborted[log.topicPartition, default: []].formUnion(records.aborted.map(\.offset))
         }
         var (violations, groups) = ([HistoryViolation](), Set<String>())
         for output in produces.produces {
             guard let index = outcomes.ledger.transaction(of: output),
                 outcomes[index] == .committed,
-                let place = output.place, let offset = output.offset,
-                offset >= ends[place] ?? 0 || aborted[place]?.contains(offset) == true
+                let partition = output.topicPartition, let offset = output.offset,
+                offset >= ends[partition] ?? 0 || aborted[partition]?.contains(offset) == true
             else { continue }
             for input in outcomes.ledger.transactions[index].consumed where !input.offsets.isEmpty {
                 let position = positions.first {
-                    $0.group == input.group && $0.place == input.place
+                    $0.group == input.group && $0.topicPartition == input.topicPartition
                 }
-                let first = max(input.offsets.lowerBound, lostInput[input.place] ?? 0)
+                let first = max(input.offsets.lowerBound, lostInput[input.topicPartition] ?? 0)
                 guard let position, first < min(position.offset, input.offsets.upperBound),
                     groups.insert(input.group).inserted
                 else { continue }
                 let what =
-                    "group \(input.group) goes on at \(position.offset) of \(input.place), and the"
-                    + " output of \(input.offsets), offset \(offset) of \(place), is missing or aborted"
+                    "group \(input.group) goes on at \(position.offset) of \(input.topicPartition), and the"
+                    + " output of \(input.offsets), offset \(offset) of \(partition), is missing or aborted"
                 violations.append(HistoryViolation(.inputSkipped, what))
             }
         }
@@ -58,12 +61,13 @@ package enum FailoverChecker {
         var replicas: [ReplicaContent] = []
         for (now, event) in events.enumerated() {
             _ = (produces.take(event), transactions.take(event, at: now))
-            guard case .replica(let node, let place, let low, let high, let batches) = event.what,
-                transactions.topics.contains(place.topic)
+            guard
+                case .replica(let node, let partition, let low, let high, let batches) = event.what,
+                transactions.topics.contains(partition.topic)
             else { continue }
-            let isCompacted = compacted.contains(place.topic)
+            let isCompacted = compacted.contains(partition.topic)
             replicas.append(
-                ReplicaContent(node, place, low, high, batches, isCompacted: isCompacted)
+                ReplicaContent(node, partition, low, high, batches, isCompacted: isCompacted)
             )
         }
         return (produces, TransactionOutcomes(events, transactions, produces, replicas))

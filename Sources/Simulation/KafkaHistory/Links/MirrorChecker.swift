@@ -29,13 +29,20 @@ package struct MirrorChecker {
     package init(source: SavedState.Log, mirror: SavedState.Log, isCompacted: Bool) {
         func content(_ log: SavedState.Log) -> ReplicaContent {
             let (low, high) = (log.offsets.lowerBound, log.offsets.upperBound)
-            return ReplicaContent(0, log.place, low, high, log.batches, isCompacted: isCompacted)
+            return ReplicaContent(
+                0,
+                log.topicPartition,
+                low,
+                high,
+                log.batches,
+                isCompacted: isCompacted
+            )
         }
         (self.source, self.mirror) = (content(source), content(mirror))
     }
 
     private func violation(_ rule: HistoryViolation.Rule, _ what: String) -> [HistoryViolation] {
-        [HistoryViolation(rule, "\(mirror.place): \(what)")]
+        [HistoryViolation(rule, "\(mirror.topicPartition): \(what)")]
     }
 
     // MARK: Batches

@@ -9,7 +9,8 @@ package struct PositionLedger {
     package init() {}
 
     private static func violation(_ position: Position, _ what: String) -> [HistoryViolation] {
-        let subject = "group \(position.group) is at \(position.offset) of \(position.place)"
+        let subject =
+            "group \(position.group) is at \(position.offset) of \(position.topicPartition)"
         return [HistoryViolation(.wrongPosition, "\(subject), \(what)")]
     }
 
@@ -21,7 +22,7 @@ package struct PositionLedger {
         end: Int64?,
         mayRewind: Bool = false
     ) -> [HistoryViolation] {
-        let key = Reader(process: position.group, place: position.place)
+        let key = Reader(process: position.group, topicPartition: position.topicPartition)
         let before = newest.updateValue(position.offset, forKey: key) ?? -1
         if position.offset < before, !mayRewind {
             return Self.violation(position, "and was at \(before)")
@@ -36,7 +37,9 @@ package struct PositionLedger {
         of source: [Position]
     ) -> [HistoryViolation] {
         source.flatMap { theirs in
-            let ours = moved.first { $0.group == theirs.group && $0.place == theirs.place }
+            let ours = moved.first {
+                $0.group == theirs.group && $0.topicPartition == theirs.topicPartition
+            }
             guard ours?.offset ?? -1 < theirs.offset else { return [HistoryViolation]() }
             return violation(theirs, "but moves with \(ours?.offset ?? -1)")
         }
@@ -48,20 +51,22 @@ package struct PositionLedger {
         after events: [HistoryEvent]
     ) -> [HistoryViolation] {
         var highest: [Reader: Int64] = [:]
-        func note(_ group: String, _ place: TopicPartition, _ offset: Int64) {
-            let key = Reader(process: group, place: place)
+        func note(_ group: String, _ partition: TopicPartition, _ offset: Int64) {
+            let key = Reader(process: group, topicPartition: partition)
             highest[key] = max(offset, highest[key] ?? -1)
         }
         for event in events {
             switch event.what {
-            case .commit(_, _, let group, let place, let offset): note(group, place, offset)
-            case .transaction(.offsets(_, let group, let place, let consumed)):
-                note(group, place, consumed.upperBound)
+            case .commit(_, _, let group, let partition, let offset): note(group, partition, offset)
+            case .transaction(.offsets(_, let group, let partition, let consumed)):
+                note(group, partition, consumed.upperBound)
             default: continue
             }
         }
         return moved.flatMap { position in
-            let most = highest[Reader(process: position.group, place: position.place)] ?? -1
+            let most =
+                highest[Reader(process: position.group, topicPartition: position.topicPartition)]
+                ?? -1
             guard position.offset > most else { return [HistoryViolation]() }
             return violation(position, "and has consumed up to \(most)")
         }

@@ -23,10 +23,10 @@ package struct RecoveryPointChecker {
 
     private struct Register: Hashable, Comparable {
         let group: String
-        let place: TopicPartition
+        let topicPartition: TopicPartition
 
         static func < (left: Self, right: Self) -> Bool {
-            (left.group, left.place) < (right.group, right.place)
+            (left.group, left.topicPartition) < (right.group, right.topicPartition)
         }
     }
 
@@ -57,16 +57,16 @@ package struct RecoveryPointChecker {
             _ = transactions.take(event, at: now)
             switch event.what {
             case .sent(.ok, let process, let id, _, _): takeAcknowledgement(process, id, at: now)
-            case .assign(let process, let place, _):
-                readers.insert(Reader(process: process, place: place))
-            case .commit(_, let process, let group, let place, _):
+            case .assign(let process, let partition, _):
+                readers.insert(Reader(process: process, topicPartition: partition))
+            case .commit(_, let process, let group, let partition, _):
                 commits.append((now, event))
-                registers.insert(Register(group: group, place: place))
-                if readers.contains(Reader(process: process, place: place)) {
-                    positions.insert(Register(group: group, place: place))
+                registers.insert(Register(group: group, topicPartition: partition))
+                if readers.contains(Reader(process: process, topicPartition: partition)) {
+                    positions.insert(Register(group: group, topicPartition: partition))
                 }
-            case .transaction(.offsets(_, let group, let place, _)):
-                positions.insert(Register(group: group, place: place))
+            case .transaction(.offsets(_, let group, let partition, _)):
+                positions.insert(Register(group: group, topicPartition: partition))
             case .createTopic(.ok, let topic, let count): created.append((topic, count, now))
             case .deleteTopic(let topic): deletedAt[topic] = deletedAt[topic] ?? now
             default: continue
@@ -74,19 +74,19 @@ package struct RecoveryPointChecker {
         }
         acknowledged = acknowledged.mapValues { $0.sorted { $0.offset < $1.offset } }
         for produce in produces.produces where produce.value == nil {
-            guard let place = produce.place,
+            guard let partition = produce.topicPartition,
                 produces.acknowledgedOffset(of: produce, hasFaults: true) == nil
             else { continue }
-            unlocatedTombstones[place, default: []].insert(produce.key)
+            unlocatedTombstones[partition, default: []].insert(produce.key)
         }
     }
 
     private mutating func takeAcknowledgement(_ process: String, _ id: Int, at now: Int) {
-        guard let produce = produces.produce(process, id), let place = produce.place,
+        guard let produce = produces.produce(process, id), let partition = produce.topicPartition,
             let offset = produces.acknowledgedOffset(of: produce, hasFaults: true)
         else { return }
         let transaction = transactions.transaction(of: produce)
-        acknowledged[place, default: []].append(
+        acknowledged[partition, default: []].append(
             Acknowledged(produce: produce, offset: offset, at: now, transaction: transaction)
         )
     }
@@ -100,8 +100,8 @@ package struct RecoveryPointChecker {
         let logs = point.logs.map {
             SavedRecords(
                 $0,
-                isCompacted: compacted.contains($0.place.topic),
-                skipped: losses.skipped(in: $0.place)
+                isCompacted: compacted.contains($0.topicPartition.topic),
+                skipped: losses.skipped(in: $0.topicPartition)
             )
         }
         var evidence = Array(repeating: Evidence(), count: transactions.transactions.count)
@@ -128,9 +128,9 @@ package struct RecoveryPointChecker {
         _ evidence: inout [Evidence],
         _ violate: Violate
     ) {
-        let (place, high) = (log.content.place, log.content.high)
-        for record in acknowledged[place] ?? [] where record.offset >= log.content.low {
-            var name: String { "\(record.produce.name) at \(record.offset) of \(place)" }
+        let (partition, high) = (log.content.topicPartition, log.content.high)
+        for record in acknowledged[partition] ?? [] where record.offset >= log.content.low {
+            var name: String { "\(record.produce.name) at \(record.offset) of \(partition)" }
             guard record.offset < high else {
                 if record.at < point.requestedAt {
                     violate(.acknowledgedRecordLost, "\(name) is beyond its end, \(high)")
@@ -166,9 +166,9 @@ package struct RecoveryPointChecker {
         let content = log.content
         var held: [String?: HistoryEvent.Entry] = [:]
         for entry in log.committed { held[entry.key] = entry }
-        var mayBeDeleted = unlocatedTombstones[content.place] ?? []
+        var mayBeDeleted = unlocatedTombstones[content.topicPartition] ?? []
         var checked: Set<String?> = []
-        for record in (acknowledged[content.place] ?? []).reversed()
+        for record in (acknowledged[content.topicPartition] ?? []).reversed()
         where content.low <= record.offset && record.offset < content.high {
             let (key, isTombstone) = (record.produce.key, record.produce.value == nil)
             let isSaved = record.transaction.map { self.isSaved($0, point, evidence) } ?? true
@@ -180,10 +180,10 @@ package struct RecoveryPointChecker {
             if let older = held[key], older.value != nil {
                 violate(
                     isTombstone ? .deletedKeyReturned : .acknowledgedRecordLost,
-                    "\(content.place) has the value at \(older.offset), and lacks \(name)"
+                    "\(content.topicPartition) has the value at \(older.offset), and lacks \(name)"
                 )
             } else if !mayBeDeleted.contains(key) {
-                violate(.acknowledgedRecordLost, "\(content.place) lacks \(name)")
+                violate(.acknowledgedRecordLost, "\(content.topicPartition) lacks \(name)")
             }
         }
     }
@@ -231,25 +231,25 @@ package struct RecoveryPointChecker {
         for (index, transaction) in transactions.transactions.enumerated() {
             let isSaved = isSaved(index, point, evidence)
             for input in transaction.consumed {
-                let register = Register(group: input.group, place: input.place)
+                let register = Register(group: input.group, topicPartition: input.topicPartition)
                 let (end, saved) = (
-                    input.offsets.upperBound, point.offset(of: input.group, input.place)
+                    input.offsets.upperBound, point.offset(of: input.group, input.topicPartition)
                 )
                 possible[register, default: [-1]].formUnion(isSaved == false ? [] : [end])
                 guard isSaved == true, saved < end else { continue }
                 violate(
                     .offsetsNotAtomic,
-                    "it has \(transaction.name), which consumed \(input.place) up to \(end), and"
+                    "it has \(transaction.name), which consumed \(input.topicPartition) up to \(end), and"
                         + " group \(input.group) is at \(saved)"
                 )
             }
         }
         for (register, offsets) in possible.sorted(by: { $0.key < $1.key }) {
-            let saved = point.offset(of: register.group, register.place)
+            let saved = point.offset(of: register.group, register.topicPartition)
             guard !offsets.contains(saved) else { continue }
             violate(
                 .offsetsNotAtomic,
-                "group \(register.group) is at \(saved) of \(register.place), which none of the"
+                "group \(register.group) is at \(saved) of \(register.topicPartition), which none of the"
                     + " point's transactions committed"
             )
         }
@@ -259,24 +259,32 @@ package struct RecoveryPointChecker {
 
     /// The point is a read of all offsets, from its request until it was written.
     private func checkOffsets(_ point: SavedState, _ violate: Violate) {
-        let kept = registers.filter { deletedAt[$0.place.topic] == nil }.sorted()
+        let kept = registers.filter { deletedAt[$0.topicPartition.topic] == nil }.sorted()
         var events = commits.filter { $0.at < point.requestedAt }.map(\.event.what)
         events += kept.map { .asksCommitted(process: point.name, group: $0.group) }
         events += commits.filter { point.requestedAt <= $0.at && $0.at < point.writtenAt }.map(
             \.event.what
         )
         events += kept.map {
-            let offset = point.offset(of: $0.group, $0.place)
-            return .committed(process: point.name, group: $0.group, $0.place, offset: offset)
+            let offset = point.offset(of: $0.group, $0.topicPartition)
+            return .committed(
+                process: point.name,
+                group: $0.group,
+                $0.topicPartition,
+                offset: offset
+            )
         }
         CommitChecks.check(events.map { HistoryEvent(time: 0, $0) }, violate)
         for saved in point.offsets {
-            guard positions.contains(Register(group: saved.group, place: saved.place)),
-                let end = point.offsets(of: saved.place)?.upperBound, saved.offset > end
+            guard
+                positions.contains(
+                    Register(group: saved.group, topicPartition: saved.topicPartition)
+                ),
+                let end = point.offsets(of: saved.topicPartition)?.upperBound, saved.offset > end
             else { continue }
             violate(
                 .wrongResponse,
-                "group \(saved.group) is at \(saved.offset) of \(saved.place), which ends at \(end)"
+                "group \(saved.group) is at \(saved.offset) of \(saved.topicPartition), which ends at \(end)"
             )
         }
     }
@@ -284,7 +292,7 @@ package struct RecoveryPointChecker {
     private func checkTopics(_ point: SavedState, _ violate: Violate) {
         for (topic, partitions, at) in created
         where at < point.requestedAt && deletedAt[topic] ?? .max >= point.writtenAt {
-            let saved = point.logs.count { $0.place.topic == topic }
+            let saved = point.logs.count { $0.topicPartition.topic == topic }
             guard saved != partitions else { continue }
             violate(.topicLost, "it has \(saved) of the \(partitions) partitions of \(topic)")
         }

@@ -19,10 +19,13 @@ package enum RestoredHistory {
     ) -> [HistoryEvent.What] {
         var events: [HistoryEvent.What] = [.transaction(.begin(process: aborter))]
         var id = 0
-        func acknowledge(_ entry: HistoryEvent.Entry, in place: TopicPartition, to process: String)
-        {
+        func acknowledge(
+            _ entry: HistoryEvent.Entry,
+            in topicPartition: TopicPartition,
+            to process: String
+        ) {
             id += 1
-            let (topic, partition) = (place.topic, place.partition)
+            let (topic, partition) = (topicPartition.topic, topicPartition.partition)
             events += [
                 .sends(
                     process: process,
@@ -35,17 +38,22 @@ package enum RestoredHistory {
                 .sent(.ok, process: process, id: id, partition: partition, offset: entry.offset),
             ]
         }
-        for log in point.logs where !unrecorded.contains(log.place.topic) {
-            let records = SavedRecords(log, isCompacted: compacted.contains(log.place.topic))
-            for entry in records.committed { acknowledge(entry, in: log.place, to: committer) }
-            for entry in records.aborted { acknowledge(entry, in: log.place, to: aborter) }
+        for log in point.logs where !unrecorded.contains(log.topicPartition.topic) {
+            let records = SavedRecords(
+                log,
+                isCompacted: compacted.contains(log.topicPartition.topic)
+            )
+            for entry in records.committed {
+                acknowledge(entry, in: log.topicPartition, to: committer)
+            }
+            for entry in records.aborted { acknowledge(entry, in: log.topicPartition, to: aborter) }
         }
-        for topic in Set(point.logs.map(\.place.topic)).sorted() {
-            let partitions = point.logs.count { $0.place.topic == topic }
+        for topic in Set(point.logs.map(\.topicPartition.topic)).sorted() {
+            let partitions = point.logs.count { $0.topicPartition.topic == topic }
             events.append(.createTopic(.ok, topic: topic, partitions: partitions))
         }
         for saved in point.offsets {
-            guard let log = point.offsets(of: saved.place) else { continue }
+            guard let log = point.offsets(of: saved.topicPartition) else { continue }
             let offset = min(max(saved.offset, log.lowerBound), log.upperBound)
             events += commit(
                 offset,
@@ -64,11 +72,24 @@ package enum RestoredHistory {
     ) -> [HistoryEvent.What] {
         let process = "restored-offsets"
         guard inTransaction else {
-            return [.commit(.ok, process: process, group: saved.group, saved.place, offset: offset)]
+            return [
+                .commit(
+                    .ok,
+                    process: process,
+                    group: saved.group,
+                    saved.topicPartition,
+                    offset: offset
+                )
+            ]
         }
         let events: [TransactionEvent] = [
             .begin(process: process),
-            .offsets(process: process, group: saved.group, saved.place, consumed: offset..<offset),
+            .offsets(
+                process: process,
+                group: saved.group,
+                saved.topicPartition,
+                consumed: offset..<offset
+            ),
             .commit(.invoke, process: process), .commit(.ok, process: process),
         ]
         return events.map { .transaction($0) }

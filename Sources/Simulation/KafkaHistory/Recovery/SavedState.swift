@@ -4,13 +4,14 @@ import KafkaProtocol
 /// What a recovery point holds, as read from the bucket; times are indexes of a history's events.
 package struct SavedState: Sendable {
     package struct Log: Sendable {
-        package let place: TopicPartition
+        package let topicPartition: TopicPartition
         /// Empty for a partition that is not tiered.
         package let offsets: Range<Int64>
         package let batches: [ByteSlice]
 
-        package init(_ place: TopicPartition, offsets: Range<Int64>, batches: [ByteSlice]) {
-            self.place = place
+        package init(_ topicPartition: TopicPartition, offsets: Range<Int64>, batches: [ByteSlice])
+        {
+            self.topicPartition = topicPartition
             self.offsets = offsets
             self.batches = batches
         }
@@ -18,12 +19,12 @@ package struct SavedState: Sendable {
 
     package struct GroupOffset: Sendable, Equatable {
         package let group: String
-        package let place: TopicPartition
+        package let topicPartition: TopicPartition
         package let offset: Int64
 
-        package init(group: String, _ place: TopicPartition, offset: Int64) {
+        package init(group: String, _ topicPartition: TopicPartition, offset: Int64) {
             self.group = group
-            self.place = place
+            self.topicPartition = topicPartition
             self.offset = offset
         }
     }
@@ -50,12 +51,12 @@ package struct SavedState: Sendable {
         self.offsets = offsets
     }
 
-    package func offsets(of place: TopicPartition) -> Range<Int64>? {
-        logs.first { $0.place == place }?.offsets
+    package func offsets(of partition: TopicPartition) -> Range<Int64>? {
+        logs.first { $0.topicPartition == partition }?.offsets
     }
 
-    func offset(of group: String, _ place: TopicPartition) -> Int64 {
-        offsets.first { $0.group == group && $0.place == place }?.offset ?? -1
+    func offset(of group: String, _ partition: TopicPartition) -> Int64 {
+        offsets.first { $0.group == group && $0.topicPartition == partition }?.offset ?? -1
     }
 }
 
@@ -69,7 +70,7 @@ struct SavedRecords {
         let (low, high) = (log.offsets.lowerBound, log.offsets.upperBound)
         content = ReplicaContent(
             0,
-            log.place,
+            log.topicPartition,
             low,
             high,
             log.batches,

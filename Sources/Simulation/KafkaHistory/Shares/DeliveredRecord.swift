@@ -76,13 +76,13 @@ struct DeliveredRecord {
     static func all(
         of history: ShareHistory,
         _ sources: ShareSources
-    ) -> [(place: TopicPartition, records: [DeliveredRecord])] {
+    ) -> [(topicPartition: TopicPartition, records: [DeliveredRecord])] {
         var found: [TopicPartition: [Int64: DeliveredRecord]] = [:]
-        for place in Set(history.fetches.map(\.place)).union(history.settledEnds.keys)
+        for partition in Set(history.fetches.map(\.topicPartition)).union(history.settledEnds.keys)
             .union(history.idleSpans.keys)
         {
-            let dropped = history.jobsDroppedAt[place].map(history.timeOfDay) ?? .min
-            found[place] = (sources.kept(for: history.rules, in: place) ?? [:])
+            let dropped = history.jobsDroppedAt[partition].map(history.timeOfDay) ?? .min
+            found[partition] = (sources.kept(for: history.rules, in: partition) ?? [:])
                 .mapValues { DeliveredRecord(record: $0, isRetained: true) }
                 .filter { $0.value.sentAt > dropped }
         }
@@ -94,7 +94,9 @@ struct DeliveredRecord {
                 let fresh = DeliveredRecord(record: delivery.record, isRetained: false)
                 var attempt = Attempt(number: number, fetch: fetch, delivery: delivery)
                 attempt.acknowledgements = byOffset[offset] ?? []
-                found[fetch.place, default: [:]][offset, default: fresh].attempts.append(attempt)
+                found[fetch.topicPartition, default: [:]][offset, default: fresh].attempts.append(
+                    attempt
+                )
             }
         }
         return found.sorted { $0.key < $1.key }

@@ -12,7 +12,7 @@ package struct ShareChecker {
 
     private let history: ShareHistory
     private let sources: ShareSources
-    private let place: TopicPartition
+    private let topicPartition: TopicPartition
     private let letters: [Int64: [DeadLetter]]
     private var violations: [HistoryViolation] = []
 
@@ -23,18 +23,23 @@ package struct ShareChecker {
         _ sources: ShareSources
     ) -> [HistoryViolation] {
         var (letters, violations) = readLetters(of: history, sources)
-        for (place, records) in DeliveredRecord.all(of: history, sources) {
-            let own = Dictionary(grouping: letters.filter { $0.source == place }, by: \.offset)
+        for (topicPartition, records) in DeliveredRecord.all(of: history, sources) {
+            let own = Dictionary(
+                grouping: letters.filter { $0.source == topicPartition },
+                by: \.offset
+            )
             var checker = ShareChecker(
                 history: history,
                 sources: sources,
-                place: place,
+                topicPartition: topicPartition,
                 letters: own
             )
             for record in records { checker.check(record) }
             if history.rules.ordersByKey { checker.checkOrder(records) }
             checker.checkRemoved(beside: records)
-            for span in history.idleSpans[place] ?? [] { checker.checkWaits(records, in: span) }
+            for span in history.idleSpans[topicPartition] ?? [] {
+                checker.checkWaits(records, in: span)
+            }
             violations += checker.violations
         }
         return Array((violations + checkLastAttempts(of: history)).prefix(maxViolations))
@@ -49,7 +54,7 @@ package struct ShareChecker {
             guard let last, all.count > 1 else { return nil }
             return HistoryViolation(
                 .lastAttemptShared,
-                "\(history.rules.group), offset \(last.record.offset) of \(fetch.place) has its last"
+                "\(history.rules.group), offset \(last.record.offset) of \(fetch.topicPartition) has its last"
                     + " delivery with \(all.count - 1) other records at \(text(fetch.arrivedAt))"
             )
         }
@@ -63,21 +68,25 @@ package struct ShareChecker {
         guard let target = rules.deadLetters else { return ([], []) }
         var (letters, violations) = ([DeadLetter](), [HistoryViolation]())
         for partition in 0..<target.partitions {
-            let place = TopicPartition(topic: target.topic, partition: partition)
-            for (offset, record) in (sources.stored[place] ?? [:]).sorted(by: { $0.key < $1.key }) {
+            let topicPartition = TopicPartition(topic: target.topic, partition: partition)
+            for (offset, record) in (sources.stored[topicPartition] ?? [:]).sorted(by: {
+                $0.key < $1.key
+            }) {
                 if var letter = DeadLetter(record, partition: partition),
                     letter.source.partition % target.partitions == partition
                 {
-                    letter.isMirrored = offset < ends[place] ?? 0
+                    letter.isMirrored = offset < ends[topicPartition] ?? 0
                     // Its record stayed on the source, and the offset is another's now.
                     if letter.isMirrored, letter.offset >= ends[letter.source] ?? 0 { continue }
                     guard letter.group == rules.group else { continue }
                     letters.append(letter)
                     guard letter.source.topic == target.topic else { continue }
-                    let what = "\(place) at \(offset) is \(rules.group)'s letter of a dead letter"
+                    let what =
+                        "\(topicPartition) at \(offset) is \(rules.group)'s letter of a dead letter"
                     violations.append(HistoryViolation(.deadLetterCircle, what))
                 } else {
-                    let what = "\(place) at \(offset) lacks a header, or is in the wrong partition"
+                    let what =
+                        "\(topicPartition) at \(offset) lacks a header, or is in the wrong partition"
                     violations.append(HistoryViolation(.wrongDeadLetter, what))
                 }
             }
@@ -107,7 +116,7 @@ package struct ShareChecker {
             return "; delivery \(attempt.count) \(Self.text(attempt.fetch.sentAt))"
                 + "-\(Self.text(attempt.fetch.arrivedAt))\(sent.joined())"
         }
-        let name = "\(rules.group), offset \(offset) of \(place)"
+        let name = "\(rules.group), offset \(offset) of \(topicPartition)"
         violations.append(HistoryViolation(rule, "\(name) \(what)\(story.joined())"))
     }
 
@@ -119,14 +128,14 @@ package struct ShareChecker {
     }
 
     private func mayBeExhausted(_ record: DeliveredRecord) -> Int64? {
-        let lost = history.lostFetches[place] ?? []
+        let lost = history.lostFetches[topicPartition] ?? []
         return record.mayBeExhausted(limit: rules.deliveryLimit, lostFetches: lost)
     }
 
     /// The earliest time of day at which the record may expire, if the cluster's clock is ahead.
     private func bound(of record: DeliveredRecord) -> Int64 {
         let isShortOfSpace = record.sentAt <= history.timeOfDay(at: history.spaceShortUntil)
-        let age = sources.removal.minAges[place.topic] ?? 0
+        let age = sources.removal.minAges[topicPartition.topic] ?? 0
         return record.sentAt + age + (isShortOfSpace ? 0 : rules.retentionExtension)
             - history.clocks.ahead
     }
@@ -135,8 +144,8 @@ package struct ShareChecker {
     private func mayBeExpired(_ record: DeliveredRecord) -> Int64? {
         let bound = bound(of: record)
         // Without a letter a job expires by its removal, and other topics' records are still there.
-        let isLimited = sources.removal.minAges[place.topic] != nil
-        guard owesLetters ? sources.mayRemove(from: place) : isLimited,
+        let isLimited = sources.removal.minAges[topicPartition.topic] != nil
+        guard owesLetters ? sources.mayRemove(from: topicPartition) : isLimited,
             bound <= history.timeOfDay(at: history.endedAt)
         else { return nil }
         // The letters are read only from a cluster that has settled everything.
@@ -149,7 +158,9 @@ package struct ShareChecker {
     }
 
     /// A group writes no letter to the topic that the record is in.
-    private var owesLetters: Bool { rules.deadLetters.map { $0.topic != place.topic } ?? false }
+    private var owesLetters: Bool {
+        rules.deadLetters.map { $0.topic != topicPartition.topic } ?? false
+    }
 
     // MARK: Each record
 
@@ -164,20 +175,20 @@ package struct ShareChecker {
                 check(attempt, after: other, record)
             }
         }
-        if sources.losses.covers(record.offset, of: place),
+        if sources.losses.covers(record.offset, of: topicPartition),
             record.attempts.contains(where: { $0.outcome != nil })
         {
             violate(.acknowledgedRecordLost, record, "is lost after its group acknowledged it")
         }
         for letter in letters[record.offset] ?? [] { check(letter, record) }
-        if record.isRetained, record.offset < history.settledEnds[place] ?? 0 {
+        if record.isRetained, record.offset < history.settledEnds[topicPartition] ?? 0 {
             checkSettled(record)
         }
     }
 
     private mutating func checkContent(of attempt: Attempt, _ record: DeliveredRecord) {
         let delivered = attempt.delivery.record
-        switch sources.origin(of: delivered, in: place) {
+        switch sources.origin(of: delivered, in: topicPartition) {
         case .neverSent: violate(.phantomRecord, record, "is not delivered as it was produced")
         case .aborted where rules.readsCommitted: violate(.abortedRead, record, "was aborted")
         case .committed(let time) where rules.readsCommitted && attempt.fetch.arrivedAt < time:
@@ -192,7 +203,7 @@ package struct ShareChecker {
         let fetch = attempt.fetch
         let now = history.timeOfDay(at: fetch.arrivedAt) + fetch.clocks.ahead
         // A leader corrects a delay that seems too long, and a letter has a node's timestamp.
-        let isLetter = place.topic == rules.deadLetters?.topic
+        let isLetter = topicPartition.topic == rules.deadLetters?.topic
         let error = isLetter ? fetch.clocks.spread : fetch.clocks.behind
         let isDelayed = rules.delay > 0 && !(isLetter && record.sentAt > now)
         let delayed = isDelayed ? record.sentAt + rules.delay - error : .min
@@ -266,7 +277,7 @@ package struct ShareChecker {
     private mutating func checkExpiry(_ letter: DeadLetter, _ record: DeliveredRecord) {
         let stamped = letter.record.timestamp + history.clocks.behind
         let early = bound(of: record) - min(stamped, history.timeOfDay(at: history.endedAt))
-        if !sources.mayRemove(from: place) {
+        if !sources.mayRemove(from: topicPartition) {
             violate(.expiredEarly, record, "has expired in a topic that keeps everything")
         } else if early > 0 {
             violate(.expiredEarly, record, "has expired \(early) ms before its bound")
@@ -275,11 +286,13 @@ package struct ShareChecker {
 
     /// Whatever retention and compaction have taken since the group's first delivery needs a letter.
     private mutating func checkRemoved(beside records: [DeliveredRecord]) {
-        let own = history.fetches.first { $0.place == place && $0.sentAt >= history.restoredAt }
-        guard owesLetters, let own, let end = history.settledEnds[place] else { return }
+        let own = history.fetches.first {
+            $0.topicPartition == topicPartition && $0.sentAt >= history.restoredAt
+        }
+        guard owesLetters, let own, let end = history.settledEnds[topicPartition] else { return }
         let known = Dictionary(uniqueKeysWithValues: records.map { ($0.offset, $0) })
-        let since = max(own.arrivedAt, history.jobsDroppedAt[place] ?? .min)
-        let guaranteed = sources.acknowledged(in: place, after: since)
+        let since = max(own.arrivedAt, history.jobsDroppedAt[topicPartition] ?? .min)
+        let guaranteed = sources.acknowledged(in: topicPartition, after: since)
         for (offset, produce) in guaranteed.sorted(by: { $0.key < $1.key })
         where offset < end && known[offset]?.isRetained != true {
             let attempts = known[offset]?.attempts ?? []
@@ -295,7 +308,7 @@ package struct ShareChecker {
     }
 
     private mutating func checkSettled(_ record: DeliveredRecord) {
-        if rules.readsCommitted, sources.isAborted(record.offset, in: place) { return }
+        if rules.readsCommitted, sources.isAborted(record.offset, in: topicPartition) { return }
         if record.mayBeAccepted || mayBeExpired(record) != nil { return }
         guard record.firstSent(.reject) != nil || mayBeExhausted(record) != nil else {
             return violate(.recordNotSettled, record, "is gone without a cause")
@@ -314,14 +327,17 @@ package struct ShareChecker {
         // A wait is corrected once it exceeds its maximum by a quarter.
         let longest = max(rules.delay, rules.maxBackoff) * 5 / 4 + rules.lockDuration
         let length = Int64.milliseconds(longest + Self.waitTolerance)
-        let taken = history.fetches.filter { $0.place == place }.map(\.arrivedAt)
-        let breaks = (taken + (history.lostFetches[place] ?? [])).filter(span.contains).sorted()
+        let taken = history.fetches.filter { $0.topicPartition == topicPartition }.map(\.arrivedAt)
+        let breaks = (taken + (history.lostFetches[topicPartition] ?? [])).filter(span.contains)
+            .sorted()
         let points = [span.lowerBound] + breaks + [span.upperBound]
         guard let (from, to) = zip(points, points.dropFirst()).first(where: { $1 - $0 > length })
         else { return }
         // A time header has no maximum, and holds the job's key.
         let now = history.timeOfDay(at: from)
-        let held = sources.sent(to: place).filter { $0.time(in: rules.timeHeader) ?? .min > now }
+        let held = sources.sent(to: topicPartition).filter {
+            $0.time(in: rules.timeHeader) ?? .min > now
+        }
         let heldKeys = Set(held.compactMap { rules.ordersByKey ? $0.key?.array : nil })
         for record in records where record.isRetained && unsettledUntil(record) > to {
             guard record.record.time(in: rules.timeHeader) ?? .min <= now,
@@ -345,7 +361,7 @@ package struct ShareChecker {
         for record in records {
             guard let key = record.record.key?.array,
                 !(rules.readsCommitted && record.attempts.isEmpty
-                    && sources.isAborted(record.offset, in: place))
+                    && sources.isAborted(record.offset, in: topicPartition))
             else { continue }
             var earlier = keys[key] ?? Earlier()
             for attempt in ownAttempts(record) {

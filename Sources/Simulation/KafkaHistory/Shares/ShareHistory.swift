@@ -54,7 +54,7 @@ package struct ShareHistory: Sendable {
 
     /// What one response delivered of one partition.
     package struct Fetch: Sendable {
-        package let place: TopicPartition
+        package let topicPartition: TopicPartition
         package let session: Int
         package let sentAt: Int64
         package let arrivedAt: Int64
@@ -64,8 +64,13 @@ package struct ShareHistory: Sendable {
         package var clocks = ClockError()
         package var deliveries: [Delivery] = []
 
-        package init(_ place: TopicPartition, session: Int, sentAt: Int64, arrivedAt: Int64) {
-            self.place = place
+        package init(
+            _ topicPartition: TopicPartition,
+            session: Int,
+            sentAt: Int64,
+            arrivedAt: Int64
+        ) {
+            self.topicPartition = topicPartition
             self.session = session
             self.sentAt = sentAt
             self.arrivedAt = arrivedAt
@@ -138,13 +143,14 @@ package struct ShareHistory: Sendable {
         next.lostFetches = lostFetches.mapValues { $0.filter { $0 < writtenAt } }
         next.fetches = fetches.map { fetch in
             var kept = fetch
-            let end = fetch.sentAt < writtenAt ? ends[fetch.place] ?? 0 : 0
+            let end = fetch.sentAt < writtenAt ? ends[fetch.topicPartition] ?? 0 : 0
             kept.deliveries.removeAll { $0.record.offset.rawValue >= end }
             kept.term = nil
             return kept
         }
         for var sent in acknowledgements
-        where sent.sentAt < writtenAt && sent.offset < ends[fetches[sent.fetch].place] ?? 0 {
+        where sent.sentAt < writtenAt && sent.offset < ends[fetches[sent.fetch].topicPartition] ?? 0
+        {
             if sent.confirmedAt ?? .max >= requestedAt { sent.confirmedAt = nil }
             next.acknowledgements.append(sent)
         }

@@ -58,28 +58,33 @@ package struct ShareSources {
         var replicas: [ReplicaContent] = []
         for (now, event) in events.enumerated() {
             _ = (produces.take(event), transactions.take(event, at: now))
-            guard case .replica(let node, let place, let low, let high, let batches) = event.what,
-                topics.contains(place.topic)
+            guard
+                case .replica(let node, let partition, let low, let high, let batches) = event.what,
+                topics.contains(partition.topic)
             else { continue }
-            let isCompacted = compacted.contains(place.topic)
+            let isCompacted = compacted.contains(partition.topic)
             replicas.append(
-                ReplicaContent(node, place, low, high, batches, isCompacted: isCompacted)
+                ReplicaContent(node, partition, low, high, batches, isCompacted: isCompacted)
             )
         }
         (self.events, self.queued, self.removal) = (events, queued, removal)
         (self.compacted, self.produces) = (compacted, produces)
         losses = CacheLosses(events, compacted: compacted)
         outcomes = TransactionOutcomes(events, transactions, produces, replicas)
-        for (place, all) in Dictionary(grouping: replicas, by: \.place) { take(all, of: place) }
-        for (place, records) in queued {
+        for (partition, all) in Dictionary(grouping: replicas, by: \.topicPartition) {
+            take(all, of: partition)
+        }
+        for (partition, records) in queued {
             for record in records.values
-            where record.offset.rawValue >= 0 && !losses.covers(record.offset.rawValue, of: place) {
-                stored[place, default: [:]][record.offset.rawValue] = record
+            where record.offset.rawValue >= 0
+                && !losses.covers(record.offset.rawValue, of: partition)
+            {
+                stored[partition, default: [:]][record.offset.rawValue] = record
             }
         }
     }
 
-    private mutating func take(_ replicas: [ReplicaContent], of place: TopicPartition) {
+    private mutating func take(_ replicas: [ReplicaContent], of partition: TopicPartition) {
         var records: [Int64: Record] = [:]
         for batch in replicas[0].batches where !batch.isControl {
             for record in (try? batch.records()) ?? []
@@ -87,37 +92,43 @@ package struct ShareSources {
                 records[record.offset.rawValue] = record
             }
         }
-        if compacted.contains(place.topic) {
+        if compacted.contains(partition.topic) {
             // A replica that has gone may have been cleaned further than these.
             let ascending = records.values.sorted { $0.offset < $1.offset }
             let newest = Dictionary(ascending.map { ($0.key?.array, $0.offset) }) { $1 }
             records = records.filter { $1.value != nil && newest[$1.key?.array] == $1.offset }
         }
-        stored[place] = records
+        stored[partition] = records
         let aborted = replicas.flatMap(\.transactional).filter { $0.marker == .abort }
-        abortedOffsets[place] = Set(aborted.map(\.entry.offset))
+        abortedOffsets[partition] = Set(aborted.map(\.entry.offset))
     }
 
     /// The records that nothing may have taken from the group, unless they have expired.
-    func kept(for rules: ShareRules, in place: TopicPartition) -> [Int64: Record]? {
-        removal.minAges[place.topic] == nil || rules.usesQueueSettings ? stored[place] : nil
+    func kept(for rules: ShareRules, in partition: TopicPartition) -> [Int64: Record]? {
+        removal.minAges[partition.topic] == nil || rules.usesQueueSettings ? stored[partition] : nil
     }
 
     /// Whether retention or compaction may come to a record of the partition.
-    func mayRemove(from place: TopicPartition) -> Bool {
-        removal.minAges[place.topic] != nil || produces.topics.contains(place.topic)
+    func mayRemove(from partition: TopicPartition) -> Bool {
+        removal.minAges[partition.topic] != nil || produces.topics.contains(partition.topic)
     }
 
     /// The queued records, acknowledged or not, in no order.
-    func sent(to place: TopicPartition) -> [Record] { queued[place].map { Array($0.values) } ?? [] }
+    func sent(to partition: TopicPartition) -> [Record] {
+        queued[partition].map { Array($0.values) } ?? []
+    }
 
     /// By offset, the history's committed records that were sent after `time` and not deleted.
-    func acknowledged(in place: TopicPartition, after time: Int64) -> [Int64: ProduceLedger.Produce]
-    {
+    func acknowledged(
+        in partition: TopicPartition,
+        after time: Int64
+    ) -> [Int64: ProduceLedger.Produce] {
         var found: [Int64: ProduceLedger.Produce] = [:]
-        for produce in produces.produces where produce.sentAt > time && produce.place == place {
+        for produce in produces.produces
+        where produce.sentAt > time && produce.topicPartition == partition {
             guard let offset = produces.acknowledgedOffset(of: produce, hasFaults: true),
-                offset >= removal.deletedBefore[place] ?? 0, !losses.covers(offset, of: place),
+                offset >= removal.deletedBefore[partition] ?? 0,
+                !losses.covers(offset, of: partition),
                 outcomes.ledger.transaction(of: produce).map({ outcomes[$0] == .committed }) ?? true
             else { continue }
             found[offset] = produce
@@ -125,30 +136,31 @@ package struct ShareSources {
         return found
     }
 
-    func isAborted(_ offset: Int64, in place: TopicPartition) -> Bool {
-        abortedOffsets[place]?.contains(offset) == true
+    func isAborted(_ offset: Int64, in partition: TopicPartition) -> Bool {
+        abortedOffsets[partition]?.contains(offset) == true
     }
 
-    func origin(of record: Record, in place: TopicPartition) -> Origin {
+    func origin(of record: Record, in partition: TopicPartition) -> Origin {
         let (key, value) = (HistoryText.text(record.key), HistoryText.text(record.value))
-        if let stored = stored[place]?[record.offset.rawValue], stored != record {
+        if let stored = stored[partition]?[record.offset.rawValue], stored != record {
             return .neverSent
         }
-        if !produces.topics.contains(place.topic), DeadLetter(record, partition: 0) != nil {
+        if !produces.topics.contains(partition.topic), DeadLetter(record, partition: 0) != nil {
             return .committed(at: .min)
         }
-        if let sent = queued[place] {
+        if let sent = queued[partition] {
             // A request that was repeated stores its records at several offsets.
             var expected = value.flatMap { sent[$0] }
             expected?.offset = record.offset
             return expected == record ? .committed(at: .min) : .neverSent
         }
-        if isAborted(record.offset.rawValue, in: place) { return .aborted }
-        guard let label = produces.label(in: place.topic, key: key, value: value) else {
+        if isAborted(record.offset.rawValue, in: partition) { return .aborted }
+        guard let label = produces.label(in: partition.topic, key: key, value: value) else {
             // A tombstone has no value to identify it by.
-            return compacted.contains(place.topic) ? .committed(at: .min) : .neverSent
+            return compacted.contains(partition.topic) ? .committed(at: .min) : .neverSent
         }
-        guard let produce = produces[label], produce.place == place, produce.key == key,
+        guard let produce = produces[label], produce.topicPartition == partition,
+            produce.key == key,
             produce.value == value, produce.outcome != .fail
         else { return .neverSent }
         guard let index = outcomes.ledger.transaction(of: produce) else {

@@ -22,7 +22,8 @@ struct CommittedReadChecks {
     ) {
         self.topics = topics
         for produce in produces.produces where topics.contains(produce.topic) {
-            guard outcomes.outcome(of: produce) == .committed, let place = produce.place,
+            guard outcomes.outcome(of: produce) == .committed,
+                let partition = produce.topicPartition,
                 let offset = produces.acknowledgedOffset(of: produce, hasFaults: hasFaults)
             else { continue }
             var (name, rule) = (produce.name, HistoryViolation.Rule.pollOutOfOrder)
@@ -31,7 +32,9 @@ struct CommittedReadChecks {
                 name += " in committed \(transaction.name)"
                 rule = transaction.response == .ok ? .committedTransactionLost : .tornTransaction
             }
-            required[place, default: []].append(Required(offset: offset, name: name, rule: rule))
+            required[partition, default: []].append(
+                Required(offset: offset, name: name, rule: rule)
+            )
         }
         required = required.mapValues { $0.sorted { $0.offset < $1.offset } }
     }
@@ -42,16 +45,18 @@ struct CommittedReadChecks {
     ) {
         for event in events {
             switch event.what {
-            case .assign(let process, let place, let offset) where topics.contains(place.topic):
-                positions[Reader(process: process, place: place)] = offset
-            case .poll(let process, let place, let entries) where topics.contains(place.topic):
-                let reader = Reader(process: process, place: place)
+            case .assign(let process, let partition, let offset)
+            where topics.contains(partition.topic):
+                positions[Reader(process: process, topicPartition: partition)] = offset
+            case .poll(let process, let partition, let entries)
+            where topics.contains(partition.topic):
+                let reader = Reader(process: process, topicPartition: partition)
                 for entry in entries {
                     checkSkip(reader, positions[reader] ?? entry.offset, entry.offset, violate)
                     positions[reader] = entry.offset &+ 1
                 }
-            case .finished(let process, let place) where topics.contains(place.topic):
-                let reader = Reader(process: process, place: place)
+            case .finished(let process, let partition) where topics.contains(partition.topic):
+                let reader = Reader(process: process, topicPartition: partition)
                 checkSkip(reader, positions[reader] ?? 0, .max, violate)
             default: continue
             }
@@ -64,13 +69,13 @@ struct CommittedReadChecks {
         _ to: Int64,
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
-        guard from < to, let all = required[reader.place] else { return }
+        guard from < to, let all = required[reader.topicPartition] else { return }
         let first = all.partitioningIndex { $0.offset >= from }
         guard first < all.count, all[first].offset < to else { return }
         let skipped = all[first]
         violate(
             skipped.rule,
-            "\(reader.process) skipped offset \(skipped.offset) of \(reader.place): \(skipped.name)"
+            "\(reader.process) skipped offset \(skipped.offset) of \(reader.topicPartition): \(skipped.name)"
         )
     }
 }

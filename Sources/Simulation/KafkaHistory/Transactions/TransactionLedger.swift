@@ -4,7 +4,7 @@ import KafkaProtocol
 struct TransactionLedger {
     struct Consumption {
         let group: String
-        let place: TopicPartition
+        let topicPartition: TopicPartition
         let offsets: Range<Int64>
     }
 
@@ -44,10 +44,10 @@ struct TransactionLedger {
             current[process] = transactions.count
             let name = "transaction \(transactions.count) of \(process)"
             transactions.append(Transaction(name: name, process: process, beganAt: now))
-        case .transaction(.offsets(let process, let group, let place, let offsets)):
+        case .transaction(.offsets(let process, let group, let partition, let offsets)):
             guard let index = current[process] else { return "\(process) began no transaction" }
             transactions[index].consumed.append(
-                Consumption(group: group, place: place, offsets: offsets)
+                Consumption(group: group, topicPartition: partition, offsets: offsets)
             )
         case .transaction(.commit(let phase, let process)):
             guard let index = current[process] else { return "\(process) began no transaction" }

@@ -34,7 +34,7 @@ enum TransactionOffsetChecks {
                             phase,
                             process: transaction.name,
                             group: consumed.group,
-                            consumed.place,
+                            consumed.topicPartition,
                             offset: consumed.offsets.upperBound
                         )
                     )
@@ -67,18 +67,20 @@ enum TransactionOffsetChecks {
             }
         }
         all.sort {
-            ($0.input.group, $0.input.place, $0.input.offsets.lowerBound)
-                < ($1.input.group, $1.input.place, $1.input.offsets.lowerBound)
+            ($0.input.group, $0.input.topicPartition, $0.input.offsets.lowerBound)
+                < ($1.input.group, $1.input.topicPartition, $1.input.offsets.lowerBound)
         }
         for (first, second) in zip(all, all.dropFirst()) {
             let (a, b) = (first.input, second.input)
-            guard a.group == b.group, a.place == b.place, a.offsets.overlaps(b.offsets) else {
+            guard a.group == b.group, a.topicPartition == b.topicPartition,
+                a.offsets.overlaps(b.offsets)
+            else {
                 continue
             }
             violate(
                 .inputProcessedTwice,
                 "\(first.name) and \(second.name) both committed offset \(b.offsets.lowerBound)"
-                    + " of \(a.place) for group \(a.group)"
+                    + " of \(a.topicPartition) for group \(a.group)"
             )
         }
     }

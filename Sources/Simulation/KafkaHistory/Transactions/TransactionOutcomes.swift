@@ -18,7 +18,7 @@ struct TransactionOutcomes {
     }
 
     private struct Position: Hashable {
-        let place: TopicPartition
+        let topicPartition: TopicPartition
         let offset: Int64
     }
 
@@ -39,19 +39,23 @@ struct TransactionOutcomes {
         evidence = Array(repeating: Evidence(), count: ledger.transactions.count)
         guard !evidence.isEmpty else { return }
         for produce in produces.produces where produce.value == nil {
-            guard let place = produce.place, let offset = produce.offset else { continue }
-            tombstones[Position(place: place, offset: offset)] = ledger.transaction(of: produce)
+            guard let partition = produce.topicPartition, let offset = produce.offset else {
+                continue
+            }
+            tombstones[Position(topicPartition: partition, offset: offset)] = ledger.transaction(
+                of: produce
+            )
         }
         for (now, event) in events.enumerated() {
-            guard case .poll(let process, let place, let entries) = event.what,
-                ledger.topics.contains(place.topic)
+            guard case .poll(let process, let partition, let entries) = event.what,
+                ledger.topics.contains(partition.topic)
             else { continue }
             for entry in entries {
-                guard let index = transaction(of: entry, in: place),
+                guard let index = transaction(of: entry, in: partition),
                     evidence[index].firstReadAt == nil
                 else { continue }
                 evidence[index].firstReadAt = now
-                evidence[index].ofCommit = "\(process) read offset \(entry.offset) of \(place)"
+                evidence[index].ofCommit = "\(process) read offset \(entry.offset) of \(partition)"
             }
         }
         for replica in replicas { takeMarkers(of: replica) }
@@ -59,7 +63,7 @@ struct TransactionOutcomes {
 
     private mutating func takeMarkers(of replica: ReplicaContent) {
         for (entry, marker) in replica.transactional {
-            guard let marker, let index = transaction(of: entry, in: replica.place) else {
+            guard let marker, let index = transaction(of: entry, in: replica.topicPartition) else {
                 continue
             }
             var words: String { "\(replica.name) has offset \(entry.offset) marked \(marker)" }
@@ -70,9 +74,10 @@ struct TransactionOutcomes {
         }
     }
 
-    private func transaction(of entry: HistoryEvent.Entry, in place: TopicPartition) -> Int? {
-        guard let label = produces.label(in: place.topic, key: entry.key, value: entry.value) else {
-            return tombstones[Position(place: place, offset: entry.offset)]
+    private func transaction(of entry: HistoryEvent.Entry, in partition: TopicPartition) -> Int? {
+        guard let label = produces.label(in: partition.topic, key: entry.key, value: entry.value)
+        else {
+            return tombstones[Position(topicPartition: partition, offset: entry.offset)]
         }
         return produces[label].flatMap(ledger.transaction)
     }

@@ -23,13 +23,13 @@ struct EntryLedger {
         frontiers = [(start, term)]
     }
 
-    private func place(_ index: LogIndex) -> Int { start.distance(to: index) }
+    private func slot(_ index: LogIndex) -> Int { start.distance(to: index) }
 
     /// Records an entry, and returns a description of any conflict.
     mutating func note(_ entry: RaftEntry, hash: UInt64, previousTerm: Term?) -> String? {
-        let place = place(entry.index)
-        while known.count <= place { known.append([]) }
-        if let other = known[place].first(where: { $0.term == entry.term }) {
+        let slot = slot(entry.index)
+        while known.count <= slot { known.append([]) }
+        if let other = known[slot].first(where: { $0.term == entry.term }) {
             if other.hash != hash {
                 return "two entries at \(entry.index) in term \(entry.term)"
             }
@@ -40,7 +40,7 @@ struct EntryLedger {
             return nil
         }
         let entry = Known(term: entry.term, hash: hash, previousTerm: previousTerm ?? .zero)
-        known[place].append(entry)
+        known[slot].append(entry)
         return nil
     }
 
@@ -52,25 +52,25 @@ struct EntryLedger {
 
     /// Records a committed entry, and returns another term that was committed at its index, if any.
     mutating func commit(_ index: LogIndex, term: Term) -> Term? {
-        let place = place(index)
-        while committed.count <= place { committed.append(nil) }
-        if let other = committed[place] { return other == term ? nil : other }
-        committed[place] = term
+        let slot = slot(index)
+        while committed.count <= slot { committed.append(nil) }
+        if let other = committed[slot] { return other == term ? nil : other }
+        committed[slot] = term
         return nil
     }
 
     func committedTerm(at index: LogIndex) -> Term? {
-        let place = place(index)
-        return place >= 0 && place < committed.count ? committed[place] : nil
+        let slot = slot(index)
+        return slot >= 0 && slot < committed.count ? committed[slot] : nil
     }
 
     /// Records a state machine's hash at an index, and returns whether it equals the others' there.
     mutating func state(at index: LogIndex, hash: UInt64) -> Bool {
-        let place = place(index)
-        guard place >= 0 else { return true }
-        while states.count <= place { states.append(nil) }
-        if let other = states[place] { return other == hash }
-        states[place] = hash
+        let slot = slot(index)
+        guard slot >= 0 else { return true }
+        while states.count <= slot { states.append(nil) }
+        if let other = states[slot] { return other == hash }
+        states[slot] = hash
         return true
     }
 

@@ -4,7 +4,7 @@ import Raft
 final class SimulatedReplica {
     let id: ReplicaID
     /// The replica's index among the replicas of the run.
-    let place: Int
+    let position: Int
     let configuration: RaftNode.Configuration
     let disk: SimulatedDisk
     var machine = HistoryMachine()
@@ -40,13 +40,13 @@ final class SimulatedReplica {
     var votes: [Term: ReplicaID] = [:]
 
     init(
-        place: Int,
+        position: Int,
         configuration: RaftNode.Configuration,
         disk: SimulatedDisk,
         tickPeriod: Int
     ) throws(RaftConfigurationError) {
         id = configuration.id
-        self.place = place
+        self.position = position
         self.configuration = configuration
         self.disk = disk
         self.tickPeriod = tickPeriod

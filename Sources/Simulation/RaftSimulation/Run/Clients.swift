@@ -62,11 +62,11 @@ struct Clients {
 
     /// Completes a read; returns the commit index at its start, or nil if it was completed before.
     mutating func completeRead(_ context: UInt64) -> LogIndex? {
-        let place = Int(truncatingIfNeeded: context) - 1
-        guard reads.indices.contains(place), reads[place].isPending else { return nil }
-        reads[place].isPending = false
+        let position = Int(truncatingIfNeeded: context) - 1
+        guard reads.indices.contains(position), reads[position].isPending else { return nil }
+        reads[position].isPending = false
         completedReads += 1
-        return reads[place].committed
+        return reads[position].committed
     }
 
     func isCompleted(_ context: UInt64) -> Bool { !reads[Int(context) - 1].isPending }

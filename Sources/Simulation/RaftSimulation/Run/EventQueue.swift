@@ -3,14 +3,14 @@ enum Action {
     /// The message that waits in this slot arrives.
     case deliver(slot: Int)
     /// The sync that a replica's disk began is done.
-    case synced(place: Int, incarnation: Int)
-    case apply(place: Int, incarnation: Int)
-    case tick(place: Int, incarnation: Int)
+    case synced(position: Int, incarnation: Int)
+    case apply(position: Int, incarnation: Int)
+    case tick(position: Int, incarnation: Int)
     /// A replica's log becomes readable after a deferred read.
-    case readable(place: Int, incarnation: Int)
-    case restart(place: Int)
+    case readable(position: Int, incarnation: Int)
+    case restart(position: Int)
     /// A full disk has space again, a slow one is fast again.
-    case diskRecovered(place: Int)
+    case diskRecovered(position: Int)
     /// A client proposes or reads.
     case client
     /// A fault is injected or healed.

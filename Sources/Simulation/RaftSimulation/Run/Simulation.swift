@@ -64,18 +64,18 @@ package final class Simulation {
         first.index = LogIndex(1)
         first.term = Term(1)
         first.membership = Membership(voters: (1...voters).map { ReplicaID(UInt64($0)) })
-        for place in 0..<count {
+        for position in 0..<count {
             var configuration = settings
-            configuration.id = ReplicaID(UInt64(place + 1))
+            configuration.id = ReplicaID(UInt64(position + 1))
             configuration.randomSeed = random.next()
             if random.oneIn(8) { configuration.priority = random.pick([0, 2]) }
             let disk = SimulatedDisk(random: RandomSource(seed: random.next()), plant: plan.plant)
             disk.unavailability = conditions.lateReads
-            if place < voters { disk.format(with: first.snapshot) }
+            if position < voters { disk.format(with: first.snapshot) }
             do throws(RaftConfigurationError) {
                 replicas.append(
                     try SimulatedReplica(
-                        place: place,
+                        position: position,
                         configuration: configuration,
                         disk: disk,
                         tickPeriod: drawTickPeriod()
@@ -125,16 +125,16 @@ package final class Simulation {
     private func perform(_ action: Action) {
         switch action {
         case .deliver(let slot): deliver(slot)
-        case .synced(let place, let incarnation):
-            whenRunning(place, incarnation, action) { self.finishSync($0) }
-        case .apply(let place, let incarnation):
-            whenRunning(place, incarnation, action) { self.apply($0) }
-        case .tick(let place, let incarnation):
-            whenRunning(place, incarnation, action) { self.tick($0) }
-        case .readable(let place, let incarnation):
-            whenRunning(place, incarnation, action) { self.with($0) { $0.onLogReadable() } }
-        case .restart(let place): restart(replicas[place])
-        case .diskRecovered(let place): recoverDisk(replicas[place])
+        case .synced(let position, let incarnation):
+            whenRunning(position, incarnation, action) { self.finishSync($0) }
+        case .apply(let position, let incarnation):
+            whenRunning(position, incarnation, action) { self.apply($0) }
+        case .tick(let position, let incarnation):
+            whenRunning(position, incarnation, action) { self.tick($0) }
+        case .readable(let position, let incarnation):
+            whenRunning(position, incarnation, action) { self.with($0) { $0.onLogReadable() } }
+        case .restart(let position): restart(replicas[position])
+        case .diskRecovered(let position): recoverDisk(replicas[position])
         case .client: playClient()
         case .fault:
             if !isHealed { injectFault() }
@@ -143,12 +143,12 @@ package final class Simulation {
 
     /// Runs `body` now, later if the process is paused, or never if it has ended since.
     private func whenRunning(
-        _ place: Int,
+        _ position: Int,
         _ incarnation: Int,
         _ action: Action,
         _ body: (SimulatedReplica) -> Void
     ) {
-        let replica = replicas[place]
+        let replica = replicas[position]
         guard replica.incarnation == incarnation, replica.isUp else { return }
         if replica.pausedUntil > time {
             queue.add(action, at: replica.pausedUntil)
@@ -159,7 +159,7 @@ package final class Simulation {
 
     private func tick(_ replica: SimulatedReplica) {
         queue.add(
-            .tick(place: replica.place, incarnation: replica.incarnation),
+            .tick(position: replica.position, incarnation: replica.incarnation),
             at: time + replica.tickPeriod
         )
         with(replica) { $0.tick() }

@@ -64,7 +64,7 @@ extension Simulation {
         switch fault {
         case .cut: cut(around: replica)
         case .cutOneWay: cutOneWay()
-        case .heal: for place in blocked.indices { blocked[place] = false }
+        case .heal: for position in blocked.indices { blocked[position] = false }
         case .pause: pause(replica)
         case .crash: crashAnywhere(replica, downFor: random.pick([5, 200, 3_000]))
         case .crashAll:
@@ -74,7 +74,10 @@ extension Simulation {
         case .fillDisk: fillDisk(of: replica)
         case .slowDisk:
             replica.disk.slowness = 10
-            queue.add(.diskRecovered(place: replica.place), at: time + random.below(3_000) + 1)
+            queue.add(
+                .diskRecovered(position: replica.position),
+                at: time + random.below(3_000) + 1
+            )
         case .loseDisk: loseDisk(of: replica)
         case .change: proposeChange()
         case .compact: compact(replica, keeping: random.pick([0, 0, 1, 5]))
@@ -107,9 +110,9 @@ extension Simulation {
     private func cut(around replica: SimulatedReplica) {
         let count = replicas.count
         var side = [Bool](repeating: false, count: count)
-        side[replica.place] = true
+        side[replica.position] = true
         if random.oneIn(2) {
-            for place in 0..<count where random.oneIn(2) { side[place].toggle() }
+            for position in 0..<count where random.oneIn(2) { side[position].toggle() }
         }
         for from in 0..<count {
             for to in 0..<count where side[from] != side[to] { blocked[from * count + to] = true }
@@ -117,7 +120,7 @@ extension Simulation {
     }
 
     private func cutOneWay() {
-        for place in blocked.indices where random.oneIn(5) { blocked[place] = true }
+        for position in blocked.indices where random.oneIn(5) { blocked[position] = true }
     }
 
     // MARK: - Processes
@@ -181,7 +184,7 @@ extension Simulation {
     private func fillDisk(of replica: SimulatedReplica) {
         guard replica.isUp else { return }
         replica.disk.isFull = true
-        queue.add(.diskRecovered(place: replica.place), at: time + random.below(3_000) + 1)
+        queue.add(.diskRecovered(position: replica.position), at: time + random.below(3_000) + 1)
         // A leader that cannot write hands over.
         let other = random.pick(replicas).id
         with(replica) { node in

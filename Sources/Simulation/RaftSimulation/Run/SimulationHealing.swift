@@ -21,7 +21,7 @@ extension Simulation {
         // A paused process is not healed: it resumes by itself, together with its clock.
         isHealed = true
         outcome.wasHealed = isHealable { self.isSound($0) }
-        for place in blocked.indices { blocked[place] = false }
+        for position in blocked.indices { blocked[position] = false }
         conditions.calm()
         // Messages that are already delayed do not hold up those sent from now on.
         for link in lastArrival.indices { lastArrival[link] = min(lastArrival[link], time) }

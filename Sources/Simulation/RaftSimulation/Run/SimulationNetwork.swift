@@ -4,14 +4,16 @@ import Raft
 extension Simulation {
     private func link(_ from: Int, _ to: Int) -> Int { from * replicas.count + to }
 
-    private func place(of id: ReplicaID) -> Int? {
-        let place = Int(truncatingIfNeeded: id.rawValue) - 1
-        return replicas.indices.contains(place) ? place : nil
+    private func position(of id: ReplicaID) -> Int? {
+        let position = Int(truncatingIfNeeded: id.rawValue) - 1
+        return replicas.indices.contains(position) ? position : nil
     }
 
     func send(_ message: Message) {
         var message = message
-        guard let from = place(of: message.from), let to = place(of: message.to) else { return }
+        guard let from = position(of: message.from), let to = position(of: message.to) else {
+            return
+        }
         if plan.plant == .commitBeyondMatch, case .heartbeat(var heartbeat) = message.body {
             heartbeat.commit = replicas[from].node.commit
             message.body = .heartbeat(heartbeat)
@@ -61,7 +63,9 @@ extension Simulation {
 
     func deliver(_ slot: Int) {
         guard let message = inFlight[slot] else { return }
-        guard let from = place(of: message.from), let to = place(of: message.to) else { return }
+        guard let from = position(of: message.from), let to = position(of: message.to) else {
+            return
+        }
         let replica = replicas[to]
         if replica.isUp && replica.pausedUntil > time {
             queue.add(.deliver(slot: slot), at: replica.pausedUntil)

@@ -25,7 +25,10 @@ extension Simulation {
         note(replica)
         if disk.owesReadable {
             disk.owesReadable = false
-            let action = Action.readable(place: replica.place, incarnation: replica.incarnation)
+            let action = Action.readable(
+                position: replica.position,
+                incarnation: replica.incarnation
+            )
             queue.add(action, at: time + random.number(in: 1...50))
         }
         if disk.hasMetDamage {
@@ -37,7 +40,7 @@ extension Simulation {
     private func note(_ replica: SimulatedReplica) {
         guard replica.isUp else { return }
         let state = Self.digest(of: replica.node)
-        fold(state ^ UInt64(truncatingIfNeeded: time) << 8 ^ UInt64(replica.place))
+        fold(state ^ UInt64(truncatingIfNeeded: time) << 8 ^ UInt64(replica.position))
     }
 
     private static func digest(of node: borrowing RaftNode) -> UInt64 {
@@ -100,7 +103,7 @@ extension Simulation {
         disk.beginSync()
         let duration = random.number(in: 1...(conditions.syncTime * disk.slowness))
         queue.add(
-            .synced(place: replica.place, incarnation: replica.incarnation),
+            .synced(position: replica.position, incarnation: replica.incarnation),
             at: time + duration
         )
     }
@@ -177,7 +180,7 @@ extension Simulation {
         replica.isApplying = true
         let duration = random.number(in: 1...conditions.applyTime)
         queue.add(
-            .apply(place: replica.place, incarnation: replica.incarnation),
+            .apply(position: replica.position, incarnation: replica.incarnation),
             at: time + duration
         )
     }
@@ -220,7 +223,7 @@ extension Simulation {
         }
         checker.restarted(replica)
         let first = time + random.number(in: 1...replica.tickPeriod)
-        queue.add(.tick(place: replica.place, incarnation: replica.incarnation), at: first)
+        queue.add(.tick(position: replica.position, incarnation: replica.incarnation), at: first)
         narrate?("\(time) \(replica.id) starts: \(describe(replica))")
         with(replica) { _ in }
     }
@@ -244,7 +247,7 @@ extension Simulation {
         replica.crash(keeping: count, torn: torn)
         outcome.crashes += 1
         narrate?("\(time) \(replica.id) goes down for \(duration)")
-        queue.add(.restart(place: replica.place), at: time + duration)
+        queue.add(.restart(position: replica.position), at: time + duration)
     }
 
     func describe(_ replica: SimulatedReplica) -> String {

@@ -111,12 +111,12 @@ final class FileImage {
         guard from < to, let first = needle.first else { return needle.isEmpty }
         return durable.withUnsafeBytes { (hay: UnsafeRawBufferPointer) -> Bool in
             guard let start = hay.baseAddress else { return false }
-            var place = start + from
+            var index = start + from
             let end = start + to
-            while let found = memchr(place, Int32(first), end - place) {
+            while let found = memchr(index, Int32(first), end - index) {
                 guard end - UnsafeRawPointer(found) >= needle.count else { return false }
                 if memcmp(found, needle, needle.count) == 0 { return true }
-                place = UnsafeRawPointer(found) + 1
+                index = UnsafeRawPointer(found) + 1
             }
             return false
         }

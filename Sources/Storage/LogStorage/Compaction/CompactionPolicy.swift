@@ -49,12 +49,12 @@ package struct CompactionPolicy: Sendable, Equatable {
         var (cleanBytes, dirtyBytes) = (0, 0)
         var end = state.upTo
         var isOverdue = false
-        for (place, segment) in segments.enumerated() {
+        for (index, segment) in segments.enumerated() {
             guard segment.nextOffset > state.upTo else {
                 cleanBytes += segment.size
                 continue
             }
-            let next = place + 1 < segments.count ? segments[place + 1] : nil
+            let next = index + 1 < segments.count ? segments[index + 1] : nil
             let newest = newestTime(of: segment, before: next, now: now)
             guard segment.baseOffset < limit, minLag == 0 || now - newest >= minLag else { break }
             dirtyBytes += segment.size

@@ -106,7 +106,7 @@ package struct CompactionState: Sendable, Equatable {
     /// never earlier.
     private mutating func removeClosestHorizon() {
         let all = horizons
-        func span(_ place: Int) -> Int64 { all[place + 1].time &- all[place - 1].time }
+        func span(_ index: Int) -> Int64 { all[index + 1].time &- all[index - 1].time }
         let closest = (1..<all.count - 1).min { span($0) < span($1) }
         if let closest { horizons.remove(at: closest) }
     }

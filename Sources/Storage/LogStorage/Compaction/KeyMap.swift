@@ -77,14 +77,14 @@ final class KeyMap {
 
     private func find(_ key: UnsafeRawBufferPointer, _ hash: UInt32) -> UnsafeMutableRawPointer? {
         let mask = slots.count - 1
-        var place = Int(hash) & mask
-        while slots[place] != 0 {
-            let slot = slots[place]
+        var index = Int(hash) & mask
+        while slots[index] != 0 {
+            let slot = slots[index]
             if slot >> 32 == UInt64(hash) {
                 let entry = arena.start + (Int(slot & 0xffff_ffff) - 1)
                 if Self.holds(entry, key) { return entry }
             }
-            place = (place + 1) & mask
+            index = (index + 1) & mask
         }
         return nil
     }
@@ -107,8 +107,8 @@ final class KeyMap {
 
     private static func insert(_ slot: UInt64, into table: inout [UInt64]) {
         let mask = table.count - 1
-        var place = Int(slot >> 32) & mask
-        while table[place] != 0 { place = (place + 1) & mask }
-        table[place] = slot
+        var index = Int(slot >> 32) & mask
+        while table[index] != 0 { index = (index + 1) & mask }
+        table[index] = slot
     }
 }

@@ -20,8 +20,8 @@ struct AbortedBatches {
             byProducer = Dictionary(grouping: index.overlapping(window), by: \.producerID)
         }
         guard let own = byProducer[batch.producerID] else { return false }
-        let place = own.firstPlace { $0.markerOffset > offset }
-        return place < own.count && own[place].firstOffset <= offset
+        let slot = own.firstPosition { $0.markerOffset > offset }
+        return slot < own.count && own[slot].firstOffset <= offset
     }
 }
 

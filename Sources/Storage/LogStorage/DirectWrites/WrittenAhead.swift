@@ -64,7 +64,7 @@ struct WrittenAhead: Sendable {
     func continues(_ newest: Segment) -> Bool { batches.first?.segment.files === newest.files }
 
     private func place(of batch: RecordBatch) -> Int? {
-        let place = batches.firstPlace { $0.baseOffset >= batch.baseOffset }
+        let place = batches.firstPosition { $0.baseOffset >= batch.baseOffset }
         return place < batches.count && batches[place].matches(batch) ? place : nil
     }
 
@@ -189,7 +189,7 @@ struct WrittenAhead: Sendable {
 
     /// Removes the batches below `end`, which the manifest has adopted.
     mutating func adopted(before end: Offset) {
-        let count = batches.firstPlace { $0.baseOffset >= end }
+        let count = batches.firstPosition { $0.baseOffset >= end }
         if count > 0 { CoverageMark.writtenAheadAdopted.hit() }
         batches.removeFirst(count)
     }

@@ -76,14 +76,14 @@ package struct HiddenRecords: Sendable, Equatable {
     }
 
     private mutating func hide(_ offsets: Range<Offset>, for act: Int64) {
-        let place = entries.firstPlace { $0.act >= act }
-        if place < entries.count, entries[place].act == act {
-            let old = entries[place].offsets
-            entries[place].offsets =
+        let index = entries.firstPosition { $0.act >= act }
+        if index < entries.count, entries[index].act == act {
+            let old = entries[index].offsets
+            entries[index].offsets =
                 min(old.lowerBound, offsets.lowerBound)..<max(old.upperBound, offsets.upperBound)
             return
         }
-        entries.insert(Entry(act: act, offsets: offsets), at: place)
+        entries.insert(Entry(act: act, offsets: offsets), at: index)
         if entries.count > Self.maxActs { finalize([entries[0].act]) }
     }
 
@@ -98,8 +98,8 @@ package struct HiddenRecords: Sendable, Equatable {
     /// will be assigned again.
     mutating func rewind(to index: UInt64, logEnd: Offset) {
         raftIndex = min(raftIndex, index)
-        for place in entries.indices {
-            entries[place].offsets = entries[place].offsets.clamped(to: .zero..<logEnd)
+        for slot in entries.indices {
+            entries[slot].offsets = entries[slot].offsets.clamped(to: .zero..<logEnd)
         }
         deletedBefore = min(deletedBefore, logEnd)
         droppedBefore = min(droppedBefore, logEnd)

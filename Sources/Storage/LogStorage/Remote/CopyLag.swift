@@ -16,7 +16,7 @@ extension PartitionLog {
         func isOld(_ timestamp: Int64) -> Bool {
             milliseconds >= 0 && (timestamp > now || timestamp <= max(0, now) - milliseconds)
         }
-        let waiting = segments[segments.firstPlace { $0.nextOffset > offset }...]
+        let waiting = segments[segments.firstPosition { $0.nextOffset > offset }...]
         var following = waiting.reduce(unflushedBytes) { $0 + $1.size }
         for segment in waiting {
             following -= segment.size

@@ -40,7 +40,7 @@ package struct ExtentIndex: Sendable, Equatable {
 
     /// The blocks from the one that holds `offset` on.
     package func blocks(from offset: Offset) -> ArraySlice<Block> {
-        blocks[blocks.firstPlace { $0.offsets.upperBound > offset }...]
+        blocks[blocks.firstPosition { $0.offsets.upperBound > offset }...]
     }
 
     private static func blocks(

@@ -69,7 +69,7 @@ extension PartitionLog {
     /// Bytes from an offset to the log's end: exact in memory, and prorated within a segment.
     package func estimatedBytes(from offset: Offset) -> Int {
         if offset >= tail.firstOffset ?? logEndOffset { return tail.bytes(from: offset) }
-        return segments[segments.firstPlace { $0.nextOffset > offset }...]
+        return segments[segments.firstPosition { $0.nextOffset > offset }...]
             .reduce(unflushedBytes) { sum, segment in
                 guard segment.baseOffset < offset else { return sum + segment.size }
                 let end = segment.nextOffset.rawValue

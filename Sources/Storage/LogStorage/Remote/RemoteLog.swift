@@ -54,7 +54,7 @@ package struct RemoteLog: Sendable, Equatable {
 
     /// The extents from the one that holds `offset` on.
     package func extents(from offset: Offset) -> ArraySlice<RemoteExtent> {
-        extents[extents.firstPlace { $0.offsets.upperBound > offset }...]
+        extents[extents.firstPosition { $0.offsets.upperBound > offset }...]
     }
 
     /// Accepts the extents if the entry's leader uploaded them, and they leave no gap.
@@ -70,8 +70,8 @@ package struct RemoteLog: Sendable, Equatable {
             next <= logEnd, (.zero...logEnd).contains(command.logStart),
             base <= max(end, command.logStart)
         else { return }
-        let first = extents.firstPlace { $0.offsets.upperBound > base }
-        let last = extents.firstPlace { $0.offsets.lowerBound >= next }
+        let first = extents.firstPosition { $0.offsets.upperBound > base }
+        let last = extents.firstPosition { $0.offsets.lowerBound >= next }
         let replaced = extents[first..<last]
         let before = replaced.first?.clamped(to: .zero..<base)
         let after = replaced.last?.clamped(to: next..<Offset(.max))
@@ -105,7 +105,7 @@ package struct RemoteLog: Sendable, Equatable {
 
     private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {
         let moved = max(start ?? .zero, offset)
-        replace(0..<extents.firstPlace { $0.offsets.upperBound > moved }, with: [])
+        replace(0..<extents.firstPosition { $0.offsets.upperBound > moved }, with: [])
         (start, raftIndex) = (moved, index)
     }
 

@@ -76,7 +76,7 @@ extension AbortedIndex {
         _ scope: SyncScope = .file
     ) throws(FileError) {
         let end = stored.chunks.last?.file.lastMarker ?? .zero
-        let new = chunks[chunks.firstPlace { $0.file.lastMarker > end }...]
+        let new = chunks[chunks.firstPosition { $0.file.lastMarker > end }...]
         for chunk in new {
             let file = try directory.files.open(chunk.file.path(in: directory), .replace)
             try file.write(AbortedFile.encoded(chunk.entries), at: 0)

@@ -78,14 +78,14 @@ package struct AbortedIndex: Sendable, Equatable {
         guard !offsets.isEmpty else { return [] }
         var found: [AbortedTransaction] = []
         func add(_ entries: ArraySlice<AbortedTransaction>) {
-            let first = entries.firstPlace { $0.markerOffset >= offsets.lowerBound }
+            let first = entries.firstPosition { $0.markerOffset >= offsets.lowerBound }
             for entry in entries[first...] where entry.firstOffset < offsets.upperBound {
                 found.append(entry)
             }
         }
-        let first = chunks.firstPlace { $0.file.lastMarker >= offsets.lowerBound }
-        for place in first..<chunks.count where chunks[place].lowestOffset < offsets.upperBound {
-            add(chunks[place].entries.dropFirst(place == 0 ? skipped : 0))
+        let first = chunks.firstPosition { $0.file.lastMarker >= offsets.lowerBound }
+        for index in first..<chunks.count where chunks[index].lowestOffset < offsets.upperBound {
+            add(chunks[index].entries.dropFirst(index == 0 ? skipped : 0))
         }
         add(recent[...])
         return found
@@ -95,14 +95,14 @@ package struct AbortedIndex: Sendable, Equatable {
     @discardableResult
     mutating func remove(before offset: Offset) -> Offset? {
         var last: Offset?
-        let whole = chunks.firstPlace { $0.file.lastMarker >= offset }
+        let whole = chunks.firstPosition { $0.file.lastMarker >= offset }
         if whole > 0 {
             last = chunks[whole - 1].file.lastMarker
             chunks.removeFirst(whole)
             skipped = 0
         }
         let entries = chunks.first?.entries ?? recent
-        let count = entries.firstPlace { $0.markerOffset >= offset }
+        let count = entries.firstPosition { $0.markerOffset >= offset }
         guard count > skipped else { return last }
         if chunks.isEmpty { recent.removeFirst(count) } else { skipped = count }
         return entries[count - 1].markerOffset
@@ -123,7 +123,7 @@ extension RandomAccessCollection where Index == Int {
     ///
     /// It is inlined because, unspecialized, it allocates at every step.
     @inlinable @inline(__always)
-    package func firstPlace(where isReached: (Element) -> Bool) -> Int {
+    package func firstPosition(where isReached: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)
         while low < high {
             let middle = (low + high) / 2

@@ -37,7 +37,7 @@ package struct TransactionState: Sendable, Equatable {
     mutating func end(_ marker: TransactionMarker, at offset: Offset, start: Offset?) {
         isUsed = true
         guard let start else { return }
-        open.remove(at: open.firstPlace { $0.firstOffset >= start })
+        open.remove(at: open.firstPosition { $0.firstOffset >= start })
         guard marker.outcome == .abort else { return }
         aborted.append(
             AbortedTransaction(

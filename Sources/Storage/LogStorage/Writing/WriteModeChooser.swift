@@ -37,8 +37,8 @@ struct WriteModeChooser {
     init(trialWrites: Int) { self.trialWrites = trialWrites }
 
     private var trial: SegmentWriteMode? {
-        let place = appends / trialWrites % Self.cycleLength
-        return place < Self.trials.count ? Self.trials[place] : nil
+        let index = appends / trialWrites % Self.cycleLength
+        return index < Self.trials.count ? Self.trials[index] : nil
     }
 
     var appendMode: SegmentWriteMode {

@@ -87,8 +87,8 @@ package struct RecoveryPart: Sendable, Equatable {
         let headBytes = out.count
         partitions.write(to: &out)
         groups.write(to: &out)
-        let shares = groups.enumerated().compactMap { place, group in
-            group.shareTopics.map { (place, $0) }
+        let shares = groups.enumerated().compactMap { index, group in
+            group.shareTopics.map { (index, $0) }
         }
         if !shares.isEmpty { Self.shares.write(shares, &out) }
         let body = ObjectBody(out.finishContiguous())
@@ -103,9 +103,9 @@ package struct RecoveryPart: Sendable, Equatable {
         if reader.remaining > 0 {
             let shares = try Self.shares.read(&reader)
             guard !shares.isEmpty else { throw .invalidLength(0) }
-            for (place, topics) in shares {
-                guard place < groups.count else { throw .invalidLength(Int64(place)) }
-                groups[place].shareTopics = topics.copied()
+            for (index, topics) in shares {
+                guard index < groups.count else { throw .invalidLength(Int64(index)) }
+                groups[index].shareTopics = topics.copied()
             }
         }
         self.groups = groups

@@ -34,10 +34,10 @@ package final class DownloadCompletion: Sendable {
     @discardableResult
     package func forget(_ token: Int) -> Bool {
         state.withLock { state in
-            guard let place = state.waiters.firstIndex(where: { $0.token == token }) else {
+            guard let index = state.waiters.firstIndex(where: { $0.token == token }) else {
                 return false
             }
-            state.waiters.remove(at: place)
+            state.waiters.remove(at: index)
             return true
         }
     }

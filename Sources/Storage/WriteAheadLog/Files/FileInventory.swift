@@ -46,7 +46,7 @@ final class FileInventory: Sendable {
         }
 
         /// The next file to release; if there is none, the next release starts a new job.
-        mutating func nextToGiveBack() -> WALFile? {
+        mutating func nextToRelease() -> WALFile? {
             isReleasing = !releasing.isEmpty
             return releasing.first
         }
@@ -280,7 +280,7 @@ final class FileInventory: Sendable {
 
     private func giveBack() {
         var hasFreed = false
-        while let file = state.withLock({ $0.nextToGiveBack() }) {
+        while let file = state.withLock({ $0.nextToRelease() }) {
             // After an error the remaining files wait for the next release, so the sequence never
             // has a hole.
             let limit = configuration.fileBytes

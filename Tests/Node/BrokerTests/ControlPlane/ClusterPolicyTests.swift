@@ -151,7 +151,7 @@ import Testing
             isLive: { first.isLive($0) }
         )
         let outcome = try cluster.perform { [request] _ in
-            await proxy.pass(request, of: ForwardedClient(node: 1, identity: Self.alice), to: 2)
+            await proxy.forward(request, of: ForwardedClient(node: 1, identity: Self.alice), to: 2)
         }
         guard case .responded(let response) = outcome else {
             Issue.record("\(outcome)")

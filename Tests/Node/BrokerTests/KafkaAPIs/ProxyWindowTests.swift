@@ -107,7 +107,7 @@ import Testing
             let box = Box<ProduceProxy.Outcome>()
             let passed = request
             Task(executorPreference: platform.loops[0]) { [proxy] in
-                box.value = await proxy.pass(passed, to: node)
+                box.value = await proxy.forward(passed, to: node)
             }
             settle()
             return box

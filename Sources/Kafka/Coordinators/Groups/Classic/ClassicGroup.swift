@@ -242,9 +242,9 @@ final class ClassicGroup {
         var votes = [Int](repeating: 0, count: common.count)
         for member in members {
             let preferred = member.protocols.first { common.contains($0.name) }?.name
-            if let preferred, let place = common.firstIndex(of: preferred) { votes[place] += 1 }
+            if let preferred, let index = common.firstIndex(of: preferred) { votes[index] += 1 }
         }
-        guard let most = votes.max(), let place = votes.firstIndex(of: most) else { return nil }
-        return common[place]
+        guard let most = votes.max(), let index = votes.firstIndex(of: most) else { return nil }
+        return common[index]
     }
 }

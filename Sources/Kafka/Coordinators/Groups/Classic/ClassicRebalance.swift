@@ -24,12 +24,12 @@ struct ClassicRebalance {
             uniquingKeysWith: { first, _ in first }
         )
         var hasChanged = false
-        for place in value.members.indices {
-            guard let instance = value.members[place].groupInstanceId, let id = ids[instance],
-                id != value.members[place].memberId
+        for index in value.members.indices {
+            guard let instance = value.members[index].groupInstanceId, let id = ids[instance],
+                id != value.members[index].memberId
             else { continue }
-            if value.leader == value.members[place].memberId { value.leader = id }
-            value.members[place].memberId = id
+            if value.leader == value.members[index].memberId { value.leader = id }
+            value.members[index].memberId = id
             hasChanged = true
         }
         guard hasChanged else { return }

@@ -118,9 +118,9 @@ extension PartitionAssignment {
             var partitions: [PartitionID: Int32] = [:]
             for topic in topics {
                 let epochs = topic.assignmentEpochs ?? []
-                for (place, index) in topic.partitions.enumerated() {
+                for (position, index) in topic.partitions.enumerated() {
                     partitions[PartitionID(topic: topic.topicId, index: index)] =
-                        place < epochs.count ? epochs[place] : max(0, message.memberEpoch)
+                        position < epochs.count ? epochs[position] : max(0, message.memberEpoch)
                 }
             }
             return partitions

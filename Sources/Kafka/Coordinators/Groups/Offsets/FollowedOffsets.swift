@@ -91,9 +91,14 @@ package struct FollowedOffsets {
                 guard let topic = image.topic(name)?.id, topics.contains(topic) else { continue }
                 for (index, slot) in slots {
                     guard let entry = slot.committed, entry.belongs(to: topic) else { continue }
-                    let (place, stored) = (PartitionID(topic: topic, index: index), entry.offset)
-                    group.positions[place] = GroupOffset(stored.offset, metadata: stored.metadata)
-                    if stored.commitTimestamp < threshold { group.aged.insert(place) }
+                    let (partition, stored) = (
+                        PartitionID(topic: topic, index: index), entry.offset
+                    )
+                    group.positions[partition] = GroupOffset(
+                        stored.offset,
+                        metadata: stored.metadata
+                    )
+                    if stored.commitTimestamp < threshold { group.aged.insert(partition) }
                 }
             }
             if group != LocalGroup() { found[id] = group }
@@ -145,8 +150,8 @@ package struct FollowedOffsets {
             guard let topic = image.topic(change.partition.topic),
                 topic.partitions.indices.contains(Int(index))
             else { throw GroupRefusal(.unknownTopicOrPartition) }
-            let place = PositionAct.Place(topic: topic.name, id: change.partition)
-            guard shard.offsets.committedOffset(of: group, at: place)?.offset == change.old else {
+            let id = PositionAct.PartitionKey(topic: topic.name, id: change.partition)
+            guard shard.offsets.committedOffset(of: group, at: id)?.offset == change.old else {
                 throw GroupRefusal(.invalidUpdateVersion)
             }
             if change.isBackward { undone.append(.init(topic: topic.name, partition: index)) }

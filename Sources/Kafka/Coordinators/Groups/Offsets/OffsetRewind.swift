@@ -23,16 +23,16 @@ package struct OffsetRewind {
                         CoordinatorRecord(key: key, value: record.value, headers: record.headers)
                     )
             else { continue }
-            let place = OffsetTable.Key(group: group, topic: topic, partition: partition)
+            let entryKey = OffsetTable.Key(group: group, topic: topic, partition: partition)
             guard let offset else {
-                table.remove(place)
+                table.remove(entryKey)
                 continue
             }
             let entry = OffsetTable.Entry(offset: offset, position: record.offset.rawValue)
             if batch.isTransactional {
-                table.stage(entry, at: place, by: batch.producerID)
+                table.stage(entry, at: entryKey, by: batch.producerID)
             } else {
-                table.commit(entry, at: place)
+                table.commit(entry, at: entryKey)
             }
         }
     }

@@ -270,9 +270,9 @@ final class OffsetStore {
     }
 
     /// `nil` also if the offset is in another topic of that name.
-    func committedOffset(of group: String, at place: PositionAct.Place) -> CommittedOffset? {
-        table[.init(group: group, topic: place.topic, partition: place.id.index)]?.committed
-            .flatMap { $0.belongs(to: place.id.topic) ? $0.offset : nil }
+    func committedOffset(of group: String, at key: PositionAct.PartitionKey) -> CommittedOffset? {
+        table[.init(group: group, topic: key.topic, partition: key.id.index)]?.committed
+            .flatMap { $0.belongs(to: key.id.topic) ? $0.offset : nil }
     }
 
     /// All committed offsets of a group, sorted.
@@ -449,12 +449,12 @@ extension OffsetStore.Commit {
             displacedTopics.append(partition.topic)
         }
         guard listsMove else { return }
-        let place = PositionAct.Place(
+        let key = PositionAct.PartitionKey(
             topic: partition.topic,
             id: PartitionID(topic: id, index: partition.partition)
         )
         let old = slot?.committed.flatMap { $0.belongs(to: id) ? $0.offset : nil }
-        moves.append(.init(place: place, old: old, new: offset))
+        moves.append(.init(partition: key, old: old, new: offset))
     }
 }
 

@@ -63,13 +63,14 @@ struct ShareAdministration {
             try change(topics, of: group, as: .reset, awaiting: changed, now: now, &effects) {
                 [response] code, effects, _ in
                 var response = code == .none || code == .requestTimedOut ? response : Response(code)
-                for (place, topic) in response.responses.enumerated() where code != .none {
+                for (position, topic) in response.responses.enumerated() where code != .none {
                     for (index, entry) in topic.partitions.enumerated()
                     where groups[id]?.isPending(
                         PartitionID(topic: topic.topicId, index: entry.partitionIndex)
                     ) == true {
-                        response.responses[place].partitions[index].errorCode = code.rawValue
-                        response.responses[place].partitions[index].errorMessage = Self.unconfirmed
+                        response.responses[position].partitions[index].errorCode = code.rawValue
+                        response.responses[position].partitions[index].errorMessage =
+                            Self.unconfirmed
                     }
                 }
                 effects.replies.append((token, .shareOffsetsAltered(response)))
@@ -107,10 +108,10 @@ struct ShareAdministration {
             {
                 [response] code, effects, _ in
                 var response = code == .none || code == .requestTimedOut ? response : Response(code)
-                for (place, topic) in response.responses.enumerated()
+                for (index, topic) in response.responses.enumerated()
                 where code != .none && groups[id]?.topics[topic.topicId] != nil {
-                    response.responses[place].errorCode = code.rawValue
-                    response.responses[place].errorMessage = Self.unconfirmed
+                    response.responses[index].errorCode = code.rawValue
+                    response.responses[index].errorMessage = Self.unconfirmed
                 }
                 effects.replies.append((token, .shareOffsetsDeleted(response)))
             }
@@ -143,7 +144,7 @@ struct ShareAdministration {
 
     /// Brings back the states that an act has saved, and creates the group if need be.
     func restore(
-        _ positions: [(place: PositionAct.Place, position: PositionAct.Position)],
+        _ positions: [(partition: PositionAct.PartitionKey, position: PositionAct.Position)],
         of id: String,
         ending ended: [Int64],
         now: Int64,
@@ -154,17 +155,17 @@ struct ShareAdministration {
             let (group, epoch) = (try emptyGroup(id, creating: true), groups.nextStateEpoch())
             var topics: [KafkaUUID: ShareTopic] = [:]
             var changed: [PartitionID] = []
-            for (place, position) in positions {
-                guard let topic = image.topic(place.id.topic) else { continue }
+            for (partition, position) in positions {
+                guard let topic = image.topic(partition.id.topic) else { continue }
                 var stage = ShareTopic.Stage.deleting
                 if case .delivery(let state) = position {
                     stage = .restoring(state)
-                } else if group.topics[topic.id]?.partitions[place.id.index] == nil {
+                } else if group.topics[topic.id]?.partitions[partition.id.index] == nil {
                     continue
                 }
                 topics[topic.id, default: group.topics[topic.id] ?? ShareTopic(topic)]
-                    .partitions[place.id.index] = .init(stateEpoch: epoch, stage: stage)
-                changed.append(place.id)
+                    .partitions[partition.id.index] = .init(stateEpoch: epoch, stage: stage)
+                changed.append(partition.id)
             }
             try change(
                 topics,
@@ -245,8 +246,8 @@ struct ShareAdministration {
             let isRepeated = stage == .deleting && kind != .reset && kind != .undo
             guard !isRepeated, let topic = image.storedTopic(id.topic) else { continue }
             let name = image.deletion(of: topic.id)?.topic ?? topic.name
-            let place = PositionAct.Place(topic: name, id: id)
-            act.positions[place] = stage == nil ? .absent : .awaited
+            let partition = PositionAct.PartitionKey(topic: name, id: id)
+            act.positions[partition] = stage == nil ? .absent : .awaited
         }
         return acts.save(act)
     }

@@ -220,11 +220,11 @@ final class ShareGroups {
                 !waiter.partitions.contains(where: entry.group.isPending)
             }
             guard
-                let place = entry.waiters.firstIndex(where: {
+                let index = entry.waiters.firstIndex(where: {
                     $0.deadline <= now || isConfirmed($0)
                 })
             else { break }
-            let waiter = entry.waiters.remove(at: place)
+            let waiter = entry.waiters.remove(at: index)
             waiter.completion(isConfirmed(waiter) ? .none : .requestTimedOut, &effects, now)
         }
         for waiter in entry.waiters where waiter.deadline > now {

@@ -119,8 +119,8 @@ extension TaskAssignment {
             for (lists, role) in [(active, StreamsTask.Role.active), (standby, .standby)] {
                 for list in lists {
                     let epochs = list.assignmentEpochs ?? []
-                    for (place, task) in list.tasks(as: role).enumerated() {
-                        tasks[task] = place < epochs.count ? epochs[place] : message.memberEpoch
+                    for (index, task) in list.tasks(as: role).enumerated() {
+                        tasks[task] = index < epochs.count ? epochs[index] : message.memberEpoch
                     }
                 }
             }

@@ -20,15 +20,15 @@ struct StreamsGroupQueries {
     func endpoints(in image: MetadataImage) -> [StreamsGroupHeartbeatResponse.EndpointToPartitions]
     {
         guard group.endpointEpoch != 0 else { return [] }
-        var places: [String: Int] = [:]
+        var indices: [String: Int] = [:]
         var endpoints: [(address: StreamsMember.Endpoint, tasks: Set<StreamsTask>)] = []
         for (id, member) in members {
             guard let address = member.userEndpoint else { continue }
             let name = "\(address.host):\(address.port)"
-            let place = places[name] ?? endpoints.count
-            places[name] = place
-            if place == endpoints.count { endpoints.append((address, [])) }
-            endpoints[place].tasks.formUnion(group.assignment(of: id).assigned.keys)
+            let index = indices[name] ?? endpoints.count
+            indices[name] = index
+            if index == endpoints.count { endpoints.append((address, [])) }
+            endpoints[index].tasks.formUnion(group.assignment(of: id).assigned.keys)
         }
         return endpoints.map { address, tasks in
             var entry = Heartbeat.EndpointToPartitions()

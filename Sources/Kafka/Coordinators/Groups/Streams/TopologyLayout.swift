@@ -152,7 +152,7 @@ struct TopologyLayout {
 
 extension Array {
     /// Skips what is out of range: a topology from the log was not checked by this node.
-    fileprivate func elements(at places: [Int16]) -> [Element] {
-        places.map(Int.init).filter(indices.contains).map { self[$0] }
+    fileprivate func elements(at positions: [Int16]) -> [Element] {
+        positions.map(Int.init).filter(indices.contains).map { self[$0] }
     }
 }

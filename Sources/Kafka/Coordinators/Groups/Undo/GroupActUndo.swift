@@ -28,7 +28,7 @@ package struct GroupActUndo {
     /// The positions of an act that can return, under their topics' present names.
     private struct Restoration {
         let act: PositionAct
-        var positions: [(place: PositionAct.Place, position: PositionAct.Position)] = []
+        var positions: [(partition: PositionAct.PartitionKey, position: PositionAct.Position)] = []
         var missing: [String] = []
         /// Some positions are in a topic that may return, so the act stays.
         var isPartial = false
@@ -47,7 +47,7 @@ package struct GroupActUndo {
 
     package func plan(_ number: Int64, of group: String) throws(MetadataError) -> PositionPlan {
         let restoration = try restoration(of: number, in: group)
-        let changes = restoration.positions.map { place, position in
+        let changes = restoration.positions.map { partition, position in
             let restored: Int64? =
                 switch position {
                 case .offset(let offset): offset.offset
@@ -55,10 +55,10 @@ package struct GroupActUndo {
                 case .absent, .awaited, .current: nil
                 }
             return PositionPlan.Change(
-                topic: place.topic,
-                topicID: place.id.topic,
-                partition: place.id.index,
-                current: shard.offsets.committedOffset(of: group, at: place)?.offset,
+                topic: partition.topic,
+                topicID: partition.id.topic,
+                partition: partition.id.index,
+                current: shard.offsets.committedOffset(of: group, at: partition)?.offset,
                 restored: restored
             )
         }
@@ -116,16 +116,20 @@ package struct GroupActUndo {
         var own = acts.begin(.undo, of: group, by: requester)
         var records: [CoordinatorRecord] = []
         var growth = 0
-        for (place, position) in restoration.positions {
-            own?.positions[place] = .current
+        for (partition, position) in restoration.positions {
+            own?.positions[partition] = .current
             var offset: CommittedOffset?
             if case .offset(let saved) = position {
-                offset = saved.returning(to: place.id.topic, at: time)
-                if shard.offsets.committedOffset(of: group, at: place) == nil {
-                    growth += OffsetTable.byteCount(of: saved, in: place.topic)
+                offset = saved.returning(to: partition.id.topic, at: time)
+                if shard.offsets.committedOffset(of: group, at: partition) == nil {
+                    growth += OffsetTable.byteCount(of: saved, in: partition.topic)
                 }
             }
-            let key = OffsetTable.Key(group: group, topic: place.topic, partition: place.id.index)
+            let key = OffsetTable.Key(
+                group: group,
+                topic: partition.topic,
+                partition: partition.id.index
+            )
             records.append(OffsetStore.record(offset, at: key))
         }
         guard context.admits(group: group), context.settings.groupShare.admits(growth) else {
@@ -153,13 +157,13 @@ package struct GroupActUndo {
         let image = context.image()
         var restoration = Restoration(act: act)
         var errors: Set<String> = []
-        for (place, position) in act.sortedPositions {
-            let stored = image.storedTopic(place.id.topic)
+        for (partition, position) in act.sortedPositions {
+            let stored = image.storedTopic(partition.id.topic)
             guard let topic = stored, !topic.isKept else {
                 guard position != .absent else { continue }
                 if stored != nil { restoration.isPartial = true }
                 errors.insert(
-                    "The positions in topic '\(place.topic)': it was deleted"
+                    "The positions in topic '\(partition.topic)': it was deleted"
                         + (stored == nil ? " for good." : ". Undo its deletion first.")
                 )
                 continue
@@ -167,7 +171,7 @@ package struct GroupActUndo {
             guard position != .awaited else {
                 throw MetadataError(
                     .leaderNotAvailable,
-                    "the act has not reached \(topic.name)-\(place.id.index) yet;"
+                    "the act has not reached \(topic.name)-\(partition.id.index) yet;"
                         + " try again once that partition has a leader"
                 )
             }
@@ -177,7 +181,7 @@ package struct GroupActUndo {
                         + " that was too much to save, so they are delivered again."
                 )
             }
-            restoration.positions.append((.init(topic: topic.name, id: place.id), position))
+            restoration.positions.append((.init(topic: topic.name, id: partition.id), position))
         }
         restoration.missing = errors.sorted()
         return restoration

@@ -6,7 +6,7 @@
 /// further commits write nothing extra. A move backward is always an act, and ends the run.
 struct OutsideCommits {
     struct Move {
-        let place: PositionAct.Place
+        let partition: PositionAct.PartitionKey
         let old: CommittedOffset?
         let new: CommittedOffset
 
@@ -62,7 +62,7 @@ struct OutsideCommits {
         guard var act = acts.begin(.reset, of: group, by: requester) else { return [] }
         act.distance = 0
         for move in moves {
-            act.positions[move.place] = .current
+            act.positions[move.partition] = .current
             act.distance += min(move.distance, .max - act.distance)
         }
         if !isBackward { run.acts = separate + [act.number] }
@@ -78,9 +78,9 @@ struct OutsideCommits {
         in acts: PositionActs
     ) -> [CoordinatorRecord] {
         let existing = acts[group].last { $0.kind == .commits }
-        var added: [PositionAct.Place: PositionAct.Position] = [:]
-        for move in moves where existing?.positions[move.place] == nil {
-            added[move.place] = .current
+        var added: [PositionAct.PartitionKey: PositionAct.Position] = [:]
+        for move in moves where existing?.positions[move.partition] == nil {
+            added[move.partition] = .current
         }
         for act in acts[group].reversed() where replaced.contains(act.number) {
             added.merge(act.positions.filter { existing?.positions[$0.key] == nil }) { $1 }

@@ -40,12 +40,12 @@ package struct PositionAct: Sendable, Equatable {
         case commits = 5
     }
 
-    struct Place: Hashable, Comparable {
+    struct PartitionKey: Hashable, Comparable {
         /// The topic's name at the time of the act.
         let topic: String
         let id: PartitionID
 
-        static func < (left: Place, right: Place) -> Bool {
+        static func < (left: PartitionKey, right: PartitionKey) -> Bool {
             (left.topic, left.id) < (right.topic, right.id)
         }
     }
@@ -71,11 +71,13 @@ package struct PositionAct: Sendable, Equatable {
     package let time: Int64
     /// By how many offsets it moved the group; `.max` unless it is the reset of a consumer group.
     var distance = Int64.max
-    var positions: [Place: Position] = [:]
+    var positions: [PartitionKey: Position] = [:]
 
     package var positionCount: Int { positions.count }
 
-    var sortedPositions: [(key: Place, value: Position)] { positions.sorted { $0.key < $1.key } }
+    var sortedPositions: [(key: PartitionKey, value: Position)] {
+        positions.sorted { $0.key < $1.key }
+    }
 
     /// An estimate of its memory.
     var byteCount: Int {
@@ -112,13 +114,13 @@ extension PositionAct {
         empty.positions = [:]
         var parts = [empty]
         var bytes = 0
-        for (place, position) in sortedPositions {
+        for (partition, position) in sortedPositions {
             if bytes >= Self.recordBytes {
                 parts.append(empty)
                 bytes = 0
             }
-            parts[parts.count - 1].positions[place] = position
-            bytes += position.byteCount + place.topic.utf8.count
+            parts[parts.count - 1].positions[partition] = position
+            bytes += position.byteCount + partition.topic.utf8.count
         }
         let (key, layout) = (Self.key(number, of: group), Self.valueLayout(number, of: group))
         return parts.map { CoordinatorRecord(key: key, value: layout.encode($0)) }
@@ -159,13 +161,13 @@ extension PositionAct {
             \.time
         )
         .then(\.distance)
-        .then(\.positions, as: Layout.counted(.pair(Place.layout, Position.layout)).keyed())
+        .then(\.positions, as: Layout.counted(.pair(PartitionKey.layout, Position.layout)).keyed())
         .prefixed(by: Int16(0)) { .unsupportedVersion($0) }
         .ignoringTrailingBytes
     }
 }
 
-extension PositionAct.Place: BinaryCodable {
+extension PositionAct.PartitionKey: BinaryCodable {
     static let layout = Layout(
         { Self(topic: $0, id: PartitionID(topic: $1, index: $2)) },
         \.topic,

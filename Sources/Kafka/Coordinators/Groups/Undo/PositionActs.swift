@@ -43,18 +43,18 @@ final class PositionActs {
         _ part: PositionAct?,
         number: Int64,
         of group: String,
-        current: (PositionAct.Place) -> CommittedOffset?
+        current: (PositionAct.PartitionKey) -> CommittedOffset?
     ) {
         noteReplay(of: number)
         var acts = self[group]
         let old = acts.firstIndex { $0.number == number }.map { acts.remove(at: $0) }
         if var act = part {
             var positions = old?.positions ?? [:]
-            for (place, position) in act.positions {
+            for (partition, position) in act.positions {
                 if position != .current {
-                    positions[place] = position
-                } else if positions[place] == nil {
-                    positions[place] = current(place).map { .offset($0) } ?? .absent
+                    positions[partition] = position
+                } else if positions[partition] == nil {
+                    positions[partition] = current(partition).map { .offset($0) } ?? .absent
                 }
             }
             act.positions = positions
@@ -105,9 +105,9 @@ final class PositionActs {
         while others.count >= Self.maxPerGroup || bytes > Self.maxBytesPerGroup {
             // Short-lived consumers look like resets, but move less: they must not displace one.
             let candidates = others.indices.dropLast(Self.protectedActs)
-            let place = candidates.min { others[$0].distance < others[$1].distance } ?? 0
-            bytes -= others[place].byteCount
-            ended.append(others.remove(at: place).number)
+            let index = candidates.min { others[$0].distance < others[$1].distance } ?? 0
+            bytes -= others[index].byteCount
+            ended.append(others.remove(at: index).number)
         }
         return act.records + ended.map { PositionAct.tombstone($0, of: act.group) }
     }
@@ -153,17 +153,17 @@ final class PositionActs {
         self[group].flatMap { act -> [CoordinatorRecord] in
             var (part, bytes) = (act, act.byteCount)
             part.positions = [:]
-            for (place, position) in act.sortedPositions where position == .awaited {
-                guard let reported = states[place.id] else { continue }
+            for (partition, position) in act.sortedPositions where position == .awaited {
+                guard let reported = states[partition.id] else { continue }
                 guard var state = reported else {
-                    part.positions[place] = .absent
+                    part.positions[partition] = .absent
                     continue
                 }
                 if bytes + (state.progress?.count ?? 0) > Self.maxProgressBytes {
                     state = SavedDelivery(start: state.start, progress: nil)
                 }
                 bytes += state.progress?.count ?? 0
-                part.positions[place] = .delivery(state)
+                part.positions[partition] = .delivery(state)
             }
             return part.positions.isEmpty ? [] : part.records
         }

@@ -33,13 +33,13 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
     func add(_ state: State, _ cut: SourceCut) {
         entries.append(Entry(state: state, cut: cut, time: loop.clock.monotonicNanoseconds))
         guard entries.count > Self.maxCount else { return }
-        func gap(_ place: Int) -> Int64 { entries[place + 1].time - entries[place - 1].time }
+        func gap(_ index: Int) -> Int64 { entries[index + 1].time - entries[index - 1].time }
         entries.remove(at: (1..<Self.maxCount).min { gap($0) < gap($1) } ?? 1)
     }
 
     /// Corrects the waiting states after they have become outdated, as by a rewind.
     func update(_ change: @Sendable (inout State) -> Void) {
-        for place in entries.indices { change(&entries[place].state) }
+        for index in entries.indices { change(&entries[index].state) }
     }
 
     func removeAll() { entries = [] }
@@ -62,10 +62,10 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
             if progress.holdUps.isEmpty { progress.holdUps = holdUps }
             guard holdUps.isEmpty else { continue }
             let leaderless = await cut.leaderless
-            guard let place = entries.firstIndex(where: { $0.cut === cut }) else { break }
-            progress.reached = (entries[place].state, leaderless)
+            guard let index = entries.firstIndex(where: { $0.cut === cut }) else { break }
+            progress.reached = (entries[index].state, leaderless)
             progress.ends = cut.ends
-            entries.removeFirst(place + 1)
+            entries.removeFirst(index + 1)
             break
         }
         return progress

@@ -51,7 +51,7 @@ actor FollowedPositions: LoopActor, FollowedState {
         var refused = await LocalCoordinators(context: scope.context, link: scope.link)
             .write(updates, at: .draining)
         for group in groups where rules.differs(group) {
-            guard !rules.places(of: group).allSatisfy(rules.hasReport) else { continue }
+            guard !rules.partitions(of: group).allSatisfy(rules.hasReport) else { continue }
             refused[group.id] = .leaderNotAvailable
         }
         let pending =

@@ -114,11 +114,11 @@ struct LocalCoordinators: Sendable {
         var (calls, bytes): ([[GroupUpdate]], Int) = ([[]], 0)
         for update in updates {
             var part: [GroupUpdate.Change] = []
-            for (place, change) in update.changes.enumerated() {
+            for (index, change) in update.changes.enumerated() {
                 part.append(change)
                 // The size of the resulting record, assuming the longest topic name.
                 bytes += 300 + update.group.utf8.count + (change.new?.metadata.utf8.count ?? 0)
-                guard bytes >= limit || place == update.changes.count - 1 else { continue }
+                guard bytes >= limit || index == update.changes.count - 1 else { continue }
                 calls[calls.count - 1].append(GroupUpdate(of: update.group, use: update.use, part))
                 part = []
                 guard bytes >= limit else { continue }

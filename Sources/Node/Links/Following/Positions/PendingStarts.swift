@@ -16,8 +16,8 @@ struct PendingStarts: Sendable {
         for known in topics where known.isFetched {
             for id in known.partitions {
                 guard let report = reports[id], report.sourceStart > report.start else { continue }
-                let place = PartitionID(topic: known.topic.id, index: id.partition)
-                starts[place] = .init(id: id, offset: report.sourceStart)
+                let partition = PartitionID(topic: known.topic.id, index: id.partition)
+                starts[partition] = .init(id: id, offset: report.sourceStart)
             }
         }
     }
@@ -37,11 +37,12 @@ struct PendingStarts: Sendable {
     func allowed(by reading: PositionReading) -> [MirrorCall.Start] {
         guard reading.local.unread.isEmpty else { return [] }
         let rules = PositionRules(topics: reading.topics)
-        return starts.sorted { $0.key < $1.key }.map { place, start in
+        return starts.sorted { $0.key < $1.key }.map { partition, start in
             let needed = reading.local.groups.compactMap { id, local -> Int64? in
-                guard let here = local.positions[place]?.offset, rules.follows(local, in: place)
+                guard let here = local.positions[partition]?.offset,
+                    rules.follows(local, in: partition)
                 else { return nil }
-                let isHeldBack = reading.source.groups[id]?[place]?.offset ?? .min > here
+                let isHeldBack = reading.source.groups[id]?[partition]?.offset ?? .min > here
                 return isHeldBack || reading.source.failures[id] != nil ? here : nil
             }
             return .init(id: start.id, offset: min(start.offset, needed.min() ?? .max))

@@ -31,38 +31,40 @@ struct PositionDifferences {
 
     /// Without the positions that are only beyond the mirror's end.
     private var unequal: [PartitionID] {
-        rules.places(of: group).filter { place in
-            group.local.positions[place] != group.source[place].map { rules.clamped($0, in: place) }
+        rules.partitions(of: group).filter { partition in
+            group.local.positions[partition]
+                != group.source[partition].map { rules.clamped($0, in: partition) }
         }
     }
 
-    private func isAhead(in place: PartitionID) -> Bool {
-        guard let here = group.local.positions[place] else { return false }
-        return here.offset > group.source[place]?.offset ?? .min
+    private func isAhead(in partition: PartitionID) -> Bool {
+        guard let here = group.local.positions[partition] else { return false }
+        return here.offset > group.source[partition]?.offset ?? .min
     }
 
     /// As in "is at 7 in orders-0 here, and is at 9 on the source".
-    private func describe(_ place: PartitionID, of count: Int) -> String {
-        let here = group.local.positions[place].map { "is at \($0.offset)" } ?? "has no position"
-        let there = group.source[place].map { "is at \($0.offset)" } ?? "has none"
-        let name = rules.name(of: place).map { "\($0)" } ?? ""
+    private func describe(_ partition: PartitionID, of count: Int) -> String {
+        let here =
+            group.local.positions[partition].map { "is at \($0.offset)" } ?? "has no position"
+        let there = group.source[partition].map { "is at \($0.offset)" } ?? "has none"
+        let name = rules.name(of: partition).map { "\($0)" } ?? ""
         let others = count > 1 ? " (\(count) partitions differ)" : ""
         return "\(here) in \(name) here, and \(there) on the source\(others)"
     }
 
     /// The difference that following will resolve.
     var pending: Difference? {
-        let places = unequal.filter { rules.follows(group.local, in: $0) }
-        let skipping = places.first { isAhead(in: $0) || group.local.positions[$0] == nil }
-        return (skipping ?? places.first).map {
+        let partitions = unequal.filter { rules.follows(group.local, in: $0) }
+        let skipping = partitions.first { isAhead(in: $0) || group.local.positions[$0] == nil }
+        return (skipping ?? partitions.first).map {
             let effect: Difference.Effect = skipping == nil ? .repeats : .skips
-            return Self.ofGroup(group.id, effect, .waiting, describe($0, of: places.count))
+            return Self.ofGroup(group.id, effect, .waiting, describe($0, of: partitions.count))
         }
     }
 
     /// Returns the part of ``pending`` that remains after an import that the cut has limited.
     func heldBack(by holdUp: SourceCut.HoldUp) -> Difference? {
-        let places = rules.places(of: group).filter {
+        let partitions = rules.partitions(of: group).filter {
             rules.follows(group.local, in: $0)
                 && group.local.positions[$0]?.offset ?? -1 < group.source[$0]?.offset ?? -1
         }
@@ -70,20 +72,20 @@ struct PositionDifferences {
         let deleted = group.settled.filter {
             rules.isDeleted($1, in: $0) && $1.offset < group.source[$0]?.offset ?? -1
         }
-        if let place = deleted.keys.min() {
-            let name = rules.name(of: place).map { "\($0)" } ?? ""
+        if let partition = deleted.keys.min() {
+            let name = rules.name(of: partition).map { "\($0)" } ?? ""
             let predicate =
                 "has processed records of \(name) that are deleted, and their output may be missing"
                 + " here while \(holdUp.detail)"
             return Self.ofGroup(group.id, .skips, .waiting, predicate, remedy: holdUp.remedy)
         }
-        let missing = places.first { group.local.positions[$0] == nil }
-        return (missing ?? places.first).map {
+        let missing = partitions.first { group.local.positions[$0] == nil }
+        return (missing ?? partitions.first).map {
             Self.ofGroup(
                 group.id,
                 missing == nil ? .repeats : .skips,
                 holdUp.remedy.isEmpty || missing != nil ? .waiting : .decision,
-                "\(describe($0, of: places.count)), and is held back while \(holdUp.detail)",
+                "\(describe($0, of: partitions.count)), and is held back while \(holdUp.detail)",
                 remedy: holdUp.remedy
             )
         }
@@ -91,37 +93,39 @@ struct PositionDifferences {
 
     /// Returns the difference that the link leaves alone.
     func lasting(hasMembersOnSource: Bool) -> Difference? {
-        let places = unequal.filter {
+        let partitions = unequal.filter {
             guard let source = group.source[$0] else { return false }
             return !rules.follows(group.local, in: $0)
                 && source.offset != group.local.positions[$0]?.offset
         }
-        guard !places.isEmpty else { return nil }
+        guard !partitions.isEmpty else { return nil }
         guard group.local.use != .shareGroup else {
             let predicate = "is a share group here, so it cannot have the source's positions"
             return Self.ofGroup(group.id, .skips, .decision, predicate, remedy: "delete it here")
         }
-        guard let ahead = places.first(where: isAhead) else { return Self.consumesHere(group.id) }
+        guard let ahead = partitions.first(where: isAhead) else {
+            return Self.consumesHere(group.id)
+        }
         // An application that runs only on the source has not moved, so others have consumed here.
         let wasTrial = hasMembersOnSource && group.local.use == .hadMembers
         return Self.ofGroup(
             group.id,
             wasTrial ? .skips : .differs,
             .decision,
-            "has consumed here, and keeps its positions: it \(describe(ahead, of: places.count))",
+            "has consumed here, and keeps its positions: it \(describe(ahead, of: partitions.count))",
             remedy: "if that was a trial, stop it and delete the group here"
         )
     }
 
     /// Positions deleted here since a promotion; `copy-back` carries offsets, but no deletion.
     var deletedHere: Difference? {
-        let places = rules.places(of: group).filter { group.local.positions[$0] == nil }
-        return places.first.map {
+        let partitions = rules.partitions(of: group).filter { group.local.positions[$0] == nil }
+        return partitions.first.map {
             Self.ofGroup(
                 group.id,
                 .differs,
                 .decision,
-                describe($0, of: places.count),
+                describe($0, of: partitions.count),
                 remedy: "if it is to begin anew, delete its offsets there"
             )
         }

@@ -80,8 +80,10 @@ struct PositionMemory {
     static func lower(_ snapshot: inout Snapshot, to source: SourcePositions) {
         for (id, positions) in snapshot where source.failures[id] == nil {
             var lowered: GroupPositions = [:]
-            for (place, current) in source.groups[id] ?? [:] {
-                lowered[place] = positions[place].map { $0.offset >= current.offset ? current : $0 }
+            for (partition, current) in source.groups[id] ?? [:] {
+                lowered[partition] = positions[partition].map {
+                    $0.offset >= current.offset ? current : $0
+                }
             }
             snapshot[id] = lowered.isEmpty ? nil : lowered
         }
@@ -99,12 +101,12 @@ struct PositionMemory {
         guard reports.values.contains(where: { $0.gap != nil }) else { return false }
         let rules = PositionRules(topics: last.topics)
         return snapshot.contains { group, positions in
-            positions.contains { place, position in
-                guard let id = rules.name(of: place), let gap = reports[id]?.gap else {
+            positions.contains { partition, position in
+                guard let id = rules.name(of: partition), let gap = reports[id]?.gap else {
                     return false
                 }
                 return max(position.offset, gap.lowerBound) < min(gap.upperBound, ends[id] ?? .max)
-                    && last.source.groups[group]?[place]?.offset ?? .min > position.offset
+                    && last.source.groups[group]?[partition]?.offset ?? .min > position.offset
             }
         }
     }

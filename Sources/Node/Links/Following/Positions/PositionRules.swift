@@ -30,44 +30,50 @@ struct PositionRules {
     }
 
     /// Returns `nil` for a partition of another topic.
-    func name(of place: PartitionID) -> TopicPartition? {
-        topics[place.topic].map { TopicPartition(topic: $0.topic.name, partition: place.index) }
+    func name(of partition: PartitionID) -> TopicPartition? {
+        topics[partition.topic].map {
+            TopicPartition(topic: $0.topic.name, partition: partition.index)
+        }
     }
 
-    func hasReport(of place: PartitionID) -> Bool { report(of: place) != nil }
+    func hasReport(of partition: PartitionID) -> Bool { report(of: partition) != nil }
 
     /// Whether the mirror's log starts beyond the position.
-    func isDeleted(_ position: GroupOffset, in place: PartitionID) -> Bool {
-        position.offset < report(of: place)?.start ?? .min
+    func isDeleted(_ position: GroupOffset, in partition: PartitionID) -> Bool {
+        position.offset < report(of: partition)?.start ?? .min
     }
 
-    private func report(of place: PartitionID) -> MirrorReport? {
-        name(of: place).flatMap { reports[$0] }
+    private func report(of partition: PartitionID) -> MirrorReport? {
+        name(of: partition).flatMap { reports[$0] }
     }
 
     /// Whether the link owns the position.
     ///
     /// Members that have consumed here may be the application itself, which has moved early. Where
     /// they have no position, the source's is still better than `auto.offset.reset`.
-    func follows(_ local: LocalGroup, in place: PartitionID) -> Bool {
-        guard let topic = topics[place.topic] else { return false }
+    func follows(_ local: LocalGroup, in partition: PartitionID) -> Bool {
+        guard let topic = topics[partition.topic] else { return false }
         return switch local.use {
         case .neverJoined: true
-        case .hadMembers: topic.mirror.wasPrimary || local.positions[place] == nil
-        case .hasMembers: local.positions[place] == nil
+        case .hadMembers: topic.mirror.wasPrimary || local.positions[partition] == nil
+        case .hasMembers: local.positions[partition] == nil
         case .shareGroup: false
         }
     }
 
     /// The partitions of these topics in which the two sides differ, and those of `more`; sorted.
-    func places(of group: Group, and more: Set<PartitionID> = []) -> [PartitionID] {
+    func partitions(of group: Group, and more: Set<PartitionID> = []) -> [PartitionID] {
         let (source, local) = (group.source, group.local.positions)
-        var places = more
+        var partitions = more
         if source != local {
-            for (place, position) in source where local[place] != position { places.insert(place) }
-            for place in local.keys where source[place] == nil { places.insert(place) }
+            for (partition, position) in source where local[partition] != position {
+                partitions.insert(partition)
+            }
+            for partition in local.keys where source[partition] == nil {
+                partitions.insert(partition)
+            }
         }
-        return places.filter {
+        return partitions.filter {
             topics[$0.topic]?.topic.partitions.indices.contains(Int($0.index)) == true
         }
         .sorted()
@@ -75,21 +81,23 @@ struct PositionRules {
 
     /// Whether following could change more than the age of a position.
     func differs(_ group: Group) -> Bool {
-        places(of: group).contains {
+        partitions(of: group).contains {
             follows(group.local, in: $0) || group.existsOnSource.contains($0)
         }
     }
 
     /// `nil` if nothing changes.
     func update(of group: Group, mayDelete: (PartitionID) -> Bool) -> GroupUpdate? {
-        let changes = places(of: group, and: group.local.aged).compactMap {
-            place -> GroupUpdate.Change? in
-            let (old, follows) = (group.local.positions[place], follows(group.local, in: place))
+        let changes = partitions(of: group, and: group.local.aged).compactMap {
+            partition -> GroupUpdate.Change? in
+            let (old, follows) = (
+                group.local.positions[partition], follows(group.local, in: partition)
+            )
             func change(to new: GroupOffset?) -> GroupUpdate.Change {
-                GroupUpdate.Change(place, from: old?.offset, to: new)
+                GroupUpdate.Change(partition, from: old?.offset, to: new)
             }
-            guard let source = group.source[place] else {
-                return follows && mayDelete(place) ? change(to: nil) : nil
+            guard let source = group.source[partition] else {
+                return follows && mayDelete(partition) ? change(to: nil) : nil
             }
             let isAhead = old?.offset ?? .min > source.offset
             #if CHRONIK_PLANT
@@ -97,33 +105,36 @@ struct PositionRules {
             #endif
             guard follows else {
                 let wasTrial =
-                    group.local.use == .hadMembers && group.existsOnSource.contains(place)
+                    group.local.use == .hadMembers && group.existsOnSource.contains(partition)
                 return wasTrial && isAhead ? change(to: source) : nil
             }
-            let new = target(of: group, in: place, source: source)
-            return new != old || group.local.aged.contains(place) ? change(to: new) : nil
+            let new = target(of: group, in: partition, source: source)
+            return new != old || group.local.aged.contains(partition) ? change(to: new) : nil
         }
         return changes.isEmpty ? nil : GroupUpdate(of: group.id, use: group.local.use, changes)
     }
 
-    private func target(of group: Group, in place: PartitionID, source: GroupOffset) -> GroupOffset?
-    {
-        let old = group.local.positions[place]
-        guard let report = report(of: place) else {
+    private func target(
+        of group: Group,
+        in partition: PartitionID,
+        source: GroupOffset
+    ) -> GroupOffset? {
+        let old = group.local.positions[partition]
+        guard let report = report(of: partition) else {
             return old.map { $0.offset >= source.offset ? source : $0 }
         }
-        var safe = group.settled[place] ?? old
+        var safe = group.settled[partition] ?? old
         // Without a position in the log, `auto.offset.reset=latest` would skip all of it. A group
         // that has consumed here would stay at the start, so it waits for the cut.
         if safe.map({ $0.offset < report.start }) ?? (group.local.use == .neverJoined) {
             safe = GroupOffset(report.start)
         }
-        return safe.map { clamped($0.offset >= source.offset ? source : $0, in: place) }
+        return safe.map { clamped($0.offset >= source.offset ? source : $0, in: partition) }
     }
 
     /// A position beyond the mirror's end becomes that end: the group has consumed all that is here.
-    func clamped(_ position: GroupOffset, in place: PartitionID) -> GroupOffset {
-        guard let end = report(of: place)?.mirroredEnd, position.offset > end else {
+    func clamped(_ position: GroupOffset, in partition: PartitionID) -> GroupOffset {
+        guard let end = report(of: partition)?.mirroredEnd, position.offset > end else {
             return position
         }
         CoverageMark.positionClamped.hit()

@@ -27,7 +27,7 @@ struct QueueComparison: Sendable {
 
     private var importer: DeliveryImporter { scope.context.positions.deliveries }
 
-    private var places: [(name: TopicPartition, id: SharePartitionID)] {
+    private var partitions: [(name: TopicPartition, id: SharePartitionID)] {
         topics.sorted { $0.key < $1.key }.flatMap { _, known in
             known.partitions.map {
                 ($0, SharePartitionID(topicID: known.topic.id, partition: $0.partition))
@@ -48,11 +48,11 @@ struct QueueComparison: Sendable {
         func isFollowed(_ name: TopicPartition, _ id: SharePartitionID) -> Bool {
             started.contains(name.topic) || followed.contains(id)
         }
-        let places = places.filter { isFollowed($0, $1) || scope.occasion == .cutOver }
-        let states = await importer.states(of: rules.group, in: places.map(\.id))
+        let partitions = partitions.filter { isFollowed($0, $1) || scope.occasion == .cutOver }
+        let states = await importer.states(of: rules.group, in: partitions.map(\.id))
         var (outcome, repeated) = (Outcome(), Int64(0))
         var (unknown, listed): (Difference?, Difference?) = (nil, nil)
-        for ((name, id), (error, local)) in zip(places, states) {
+        for ((name, id), (error, local)) in zip(partitions, states) {
             guard error == .none, let report = reports[name] else {
                 if isFollowed(name, id) { unknown = rules.unknown("\(name) has no leader here") }
                 continue
@@ -118,9 +118,9 @@ struct QueueComparison: Sendable {
     /// Reports jobs that the group has settled here beyond its start offsets, which no client can
     /// set on the source.
     func settledSincePromotion() async -> [Difference] {
-        let places = places
-        let states = await importer.states(of: rules.group, in: places.map(\.id))
-        for ((name, _), (error, local)) in zip(places, states) {
+        let partitions = partitions
+        let states = await importer.states(of: rules.group, in: partitions.map(\.id))
+        for ((name, _), (error, local)) in zip(partitions, states) {
             guard error == .none else { return [rules.unknown("\(name) has no leader here")] }
             guard let local else { continue }
             if case .whole(let theirs) = source[name], theirs.agrees(with: local, from: 0) {

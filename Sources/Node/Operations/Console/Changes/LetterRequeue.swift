@@ -80,8 +80,8 @@ struct LetterRequeue: ConsoleChange {
         var (chosen, factor) = (whole, 1)
         if let scope = try ChangePlan.confirmedScope(in: parameters) {
             let ends = try RecordsPage.offsets(in: scope, name: "plan_id")
-            for place in chosen.indices {
-                chosen[place].end(at: ends[chosen[place].partition.partition] ?? 0)
+            for index in chosen.indices {
+                chosen[index].end(at: ends[chosen[index].partition.partition] ?? 0)
             }
             // The confirmed survey gets twice the budget, because it must get as far as the plan
             // did.
@@ -188,8 +188,8 @@ struct LetterRequeue: ConsoleChange {
         let outcome = requeue.outcome
         if failure == nil, let stop = outcome.stops.first {
             let cause = ConsoleError(requeue: stop.error)
-            let place = "offset \(stop.offset) of \(stop.partition)"
-            failure = ConsoleError(cause.status, "stopped at \(place): \(cause.message)")
+            let location = "offset \(stop.offset) of \(stop.partition)"
+            failure = ConsoleError(cause.status, "stopped at \(location): \(cause.message)")
         }
         let sent = outcome.sent.values.reduce(0, +)
         let skipped = outcome.passedOverCount > 0 ? " and skipped \(outcome.passedOverCount)" : ""

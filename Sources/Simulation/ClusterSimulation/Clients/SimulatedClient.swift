@@ -6,7 +6,7 @@ import Platform
 import Simulator
 
 /// The common part of all simulated clients: connections to the nodes, and cached metadata.
-final class KafkaClient: @unchecked Sendable {
+final class SimulatedClient: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     static let timeout = Int64.seconds(10)
 
@@ -133,23 +133,26 @@ final class KafkaClient: @unchecked Sendable {
         for topic in response.topics {
             guard let name = topic.name else { continue }
             for partition in topic.partitions {
-                let place = TopicPartition(topic: name, partition: partition.partitionIndex)
-                guard partition.leaderEpoch >= epochs[place] ?? -1 else { continue }
+                let topicPartition = TopicPartition(
+                    topic: name,
+                    partition: partition.partitionIndex
+                )
+                guard partition.leaderEpoch >= epochs[topicPartition] ?? -1 else { continue }
                 if partition.leaderId >= 0 {
-                    world.counts.recordEpoch(partition.leaderEpoch, of: place)
+                    world.counts.recordEpoch(partition.leaderEpoch, of: topicPartition)
                 }
-                epochs[place] = partition.leaderEpoch
-                leaders[place] = partition.leaderId >= 0 ? partition.leaderId : nil
+                epochs[topicPartition] = partition.leaderEpoch
+                leaders[topicPartition] = partition.leaderId >= 0 ? partition.leaderId : nil
             }
         }
         return response
     }
 
     /// The cached leader of a partition; refreshes the metadata if there is none.
-    func leader(of place: TopicPartition) async -> Int32? {
-        if let leader = leaders[place] { return leader }
-        await refresh([place.topic])
-        return leaders[place]
+    func leader(of partition: TopicPartition) async -> Int32? {
+        if let leader = leaders[partition] { return leader }
+        await refresh([partition.topic])
+        return leaders[partition]
     }
 
     /// Asks a node, by default a random one, for the coordinator of a group or transactional id.
@@ -166,5 +169,5 @@ final class KafkaClient: @unchecked Sendable {
     }
 
     /// Call it when the cached leader has refused a request or has not responded.
-    func forgetLeader(of place: TopicPartition) { leaders[place] = nil }
+    func forgetLeader(of partition: TopicPartition) { leaders[partition] = nil }
 }
