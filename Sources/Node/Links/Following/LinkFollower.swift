@@ -83,7 +83,7 @@ actor LinkFollower: LoopActor {
             found = ["the source cannot be followed: \(message(of: error))"]
         }
         if let first = found.first, first != board[link.id].ofFollower.first {
-            context.log.warning("a link has an issue", ["link": link.name, "issue": first])
+            context.log.warning("a link has an issue", ["link": link.name, "problem": first])
         }
         board.update(link.id) { $0.ofFollower = found.abridged(to: 50) }
     }
