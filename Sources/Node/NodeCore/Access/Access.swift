@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Security
+import ServerDefaults
 import Synchronization
 
 /// The authorizer and the audit log of a node.
