@@ -177,7 +177,7 @@ import Testing
 
     @Test func `a fetch without a session leaves none behind`() async throws {
         let plan = try await open(request(epoch: -1, [("t", 0, 5)]))
-        #expect(plan.sessionID == 0 && !plan.isIncremental && included(plan) == ["t-0@5"])
+        #expect(plan.sessionID == 0 && !plan.isIncremental && names(plan) == ["t-0@5"])
         let response = close(plan, [result(9)])
         #expect(response.sessionId == 0 && included(response) == ["t-0"])
     }
@@ -192,7 +192,7 @@ import Testing
 
         let id = full.sessionID
         let second = try await open(request(session: id, epoch: 1, [("t", 1, 3)]))
-        #expect(second.isIncremental && included(second) == ["t-0@0", "t-1@3", "u-0@0"])
+        #expect(second.isIncremental && names(second) == ["t-0@0", "t-1@3", "u-0@0"])
         let response = close(
             second,
             [result(5), result(5, records: "x"), result(6)]
@@ -200,7 +200,7 @@ import Testing
         #expect(response.sessionId == id && included(response) == ["t-1", "u-0"])
 
         let third = try await open(request(session: id, epoch: 2))
-        #expect(included(third) == ["t-0@0", "u-0@0", "t-1@3"], "who had its turn comes last")
+        #expect(names(third) == ["t-0@0", "u-0@0", "t-1@3"], "who had its turn comes last")
         let quiet = close(third, [result(5), result(6), result(5)])
         #expect(quiet.responses.isEmpty)
     }
@@ -214,12 +214,12 @@ import Testing
         let second = try await open(
             request(session: id, epoch: 2, [("t", 2, 7)], forgetting: [("t", 0), ("t", 3)])
         )
-        #expect(included(second) == ["t-1@0", "t-2@7", "t-4@0"])
+        #expect(names(second) == ["t-1@0", "t-2@7", "t-4@0"])
         #expect(
             included(close(second, [result(1), result(2), result(9)])) == ["t-4"]
         )
         let third = try await open(request(session: id, epoch: 3, [("t", 0, 1), ("t", 4, 8)]))
-        #expect(included(third) == ["t-1@0", "t-2@7", "t-4@8", "t-0@1"])
+        #expect(names(third) == ["t-1@0", "t-2@7", "t-4@8", "t-0@1"])
         let response = close(third, [result(1), result(2), result(9), result(0)])
         #expect(included(response) == ["t-0"])
     }
@@ -242,9 +242,9 @@ import Testing
         let plan = try await open(
             request(session: id, epoch: 1, [("u", 7, 2)], forgetting: [("t", 0), ("x", 9)])
         )
-        #expect(included(plan) == ["t-1@0", "u-7@2"])
+        #expect(names(plan) == ["t-1@0", "u-7@2"])
         let again = try await open(request(session: id, epoch: 2, [("t", 0, 4)]))
-        #expect(included(again) == ["t-1@0", "u-7@2", "t-0@4"])
+        #expect(names(again) == ["t-1@0", "u-7@2", "t-0@4"])
     }
 
     @Test func `a session that keeps exchanging its partitions does not grow`() async throws {
@@ -258,7 +258,7 @@ import Testing
                     forgetting: [("t", epoch - 1)]
                 )
             )
-            #expect(included(plan) == ["t-\(epoch)@0"] && plan.session.size == 2)
+            #expect(names(plan) == ["t-\(epoch)@0"] && plan.session.size == 2)
         }
     }
 
@@ -269,7 +269,7 @@ import Testing
             let plan = try await open(
                 request(epoch: epoch, [("t", 0, 1), ("u", 0, 2), ("t", 0, 3)])
             )
-            #expect(included(plan) == ["t-0@3", "u-0@2"])
+            #expect(names(plan) == ["t-0@3", "u-0@2"])
         }
     }
 
@@ -278,7 +278,7 @@ import Testing
         let plan = try await open(
             request(session: id, epoch: 1, [("t", 0, 5)], forgetting: [("t", 0)])
         )
-        #expect(included(plan) == ["t-1@0"])
+        #expect(names(plan) == ["t-1@0"])
     }
 
     @Test func `a session ends with its last partition`() async throws {

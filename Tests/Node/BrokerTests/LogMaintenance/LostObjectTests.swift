@@ -75,7 +75,7 @@ import Testing
             cluster.store.objects[key] = truncates ? start : nil
         }
         let point = try take(cluster, through: 2)
-        #expect(try verify(point.id, in: cluster).flatMap(\.issues) == [])
+        #expect(try verify(point.id, in: cluster).flatMap(\.defects) == [])
         #expect(try cluster.uploaded() == cluster.produced())
         #expect(try health(cluster) == "[]")
     }
@@ -119,7 +119,7 @@ import Testing
         let point = try take(cluster)
         cluster.store.objects[try keys(cluster)[0]] = nil
         cluster.store.condition = .full
-        #expect(try verify(point.id, in: cluster).flatMap(\.issues).count == 1)
+        #expect(try verify(point.id, in: cluster).flatMap(\.defects).count == 1)
         try cluster.alter("orders", ["local.retention.ms": "1"])
         cluster.run(seconds: 15)
         #expect(try cluster.on(1) { $0.log.localStartOffset } == .zero)
@@ -142,8 +142,8 @@ import Testing
         let steps = try verify(point.id, in: cluster)
         cluster.store.condition = .healthy
         #expect(steps.count > 1 && steps.map(\.byteCount).reduce(0, +) == point.byteCount)
-        #expect(steps.flatMap(\.issues).flatMap(\.records).map(\.offsets.lowerBound) == [0])
-        #expect(try verify(take(cluster).id, in: cluster).flatMap(\.issues) == [])
+        #expect(steps.flatMap(\.defects).flatMap(\.records).map(\.offsets.lowerBound) == [0])
+        #expect(try verify(take(cluster).id, in: cluster).flatMap(\.defects) == [])
     }
 
     @Test(arguments: [[3], [2, 3]] as [[Int32]])

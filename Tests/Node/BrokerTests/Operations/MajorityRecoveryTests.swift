@@ -155,7 +155,7 @@ import Testing
         let cluster = try cluster(3)
         var id = ByteWriter(capacity: 16)
         id.write(try #require(cluster.machine(1).topic("t")).id)
-        let topicID = id.finishContiguous().withUnsafeBytes(Array.init)
+        let topicID = id.finishContiguous().withUnsafeBytes { Array($0) }
         for machine in cluster.machines { machine.kill() }
         let saved = try saveStates(of: [1, 2], in: cluster).map {
             Array(cluster.machine(1).disk.contents($0).dropFirst(4))
