@@ -5,7 +5,7 @@ import signal
 import time
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from cluster import METADATA, eventually, say
 from load import ConsumerLoad, Prober, ProducerLoad, create_topic, setting
@@ -311,6 +311,13 @@ def test_without_a_majority_nothing_is_acknowledged(cluster, history, topic, ver
 
 def test_leadership_can_be_handed_over_under_load(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
+    # No acks=1 record may be lost here, so every change of leader must be a transfer. The first
+    # consumer creates the 50 partitions of the offsets topic, which can stall a busy machine into
+    # an election; they exist before the load starts.
+    first = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "first"})
+    first.committed([TopicPartition(topic, 0)], timeout=60)
+    first.close()
+    cluster.wait_healthy()
     loads, reader = start_loads(cluster, history, topic)
     for _ in range(ROUNDS):
         leader = cluster.wait_leader(topic, 0)
