@@ -2,10 +2,13 @@
 
 import contextlib
 import http.client
+import os
 import pathlib
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import Producer
 
 from broker import SERVER
 from certificates import Authority
@@ -102,6 +105,19 @@ class CoveringSoak(Soak):
         return True
 
 
+@pytest.fixture
+def low_priority_producers(monkeypatch):
+    """An idempotent producer of librdkafka spins while it waits for responses. At normal priority
+    it takes the processors from servers this slow, and so waits ever longer."""
+
+    def create(config):
+        # On Linux a priority belongs to one thread, and new threads inherit it.
+        with ThreadPoolExecutor(1, initializer=os.nice, initargs=(19,)) as pool:
+            return pool.submit(Producer, config).result()
+
+    monkeypatch.setattr("soak.loads.Producer", create)
+
+
 @pytest.fixture(scope="module")
 def probe(tmp_path_factory):
     program = tmp_path_factory.mktemp("probe") / "probe"
@@ -121,6 +137,7 @@ def test_the_sanitizer_reports_races_and_nothing_else(probe, tmp_path, scenario)
 
 
 @pytest.mark.event_loops(4)
+@pytest.mark.usefixtures("low_priority_producers")
 def test_three_nodes_under_load_and_faults_have_no_race(cluster_factory, network_factory, bucket,
                                                         tmp_path):
     is_instrumented = b"tsan.module_ctor" in pathlib.Path(SERVER).read_bytes()
