@@ -16,6 +16,7 @@ from soak.jobs import QueueCheck
 from soak.mirror import compare_batches
 from soak.run import Soak
 from soak.schemas import RegistryCheck
+from tiering import file_bytes
 
 SECONDS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0)) * 3600 or 10
 MIB = growth.MIB
@@ -205,3 +206,22 @@ def test_descriptors_count_unless_the_file_cache_explains_them(open_paths, count
 def test_a_load_that_falls_to_a_quarter_of_its_rate_is_noticed():
     assert not growth.slows_down([4 * n for n in range(100)])
     assert growth.slows_down([4 * min(n, 50) + max(0, n - 50) for n in range(100)])
+
+
+def test_sizes_are_summed_while_a_partition_is_deleted(tmp_path, monkeypatch):
+    for partition in ["kept-0", "deleted-0"]:
+        (tmp_path / partition).mkdir()
+        (tmp_path / partition / "0.log").write_bytes(b"12345")
+    (tmp_path / "kept-0/0.index").write_bytes(b"12")
+    scandir = os.scandir
+
+    def delete_then_scan(path):
+        if os.path.basename(path) == "deleted-0":
+            os.remove(f"{path}/0.log")
+            os.rmdir(path)
+        return scandir(path)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", delete_then_scan)
+        assert file_bytes(tmp_path) == 7
+    assert file_bytes(tmp_path, "kept-*/*.log") == 5

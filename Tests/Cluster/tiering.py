@@ -1,7 +1,10 @@
 """What the tests of object storage share: nodes with a bucket, points, restores and a load."""
 
 import contextlib
+import fnmatch
+import glob
 import json
+import os
 import random
 import struct
 import subprocess
@@ -116,17 +119,19 @@ def wait_for_no_problem(node):
     eventually(healthy, f"{node} is healthy", SECONDS)
 
 
-def file_bytes(directory, pattern="**/*"):
-    """The size of files that a running node may delete meanwhile."""
+def file_bytes(directory, pattern="*"):
+    """The size of files that a running node may delete meanwhile, with their directories."""
     total = 0
-    for path in directory.glob(pattern):
-        with contextlib.suppress(FileNotFoundError):
-            total += path.stat().st_size if path.is_file() else 0
+    for folder, _, names in os.walk(directory):
+        paths = [os.path.join(folder, name) for name in names]
+        for path in fnmatch.filter(paths, f"{glob.escape(str(directory))}/{pattern}"):
+            with contextlib.suppress(FileNotFoundError):
+                total += os.path.getsize(path)
     return total
 
 
 def segment_bytes(node, topic):
-    return file_bytes(node.data_dir, f"topics/{topic}-*/**/*.log")
+    return file_bytes(node.data_dir, f"topics/{topic}-*/*.log")
 
 
 def local_start(node, topic, partition):
