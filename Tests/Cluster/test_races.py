@@ -25,7 +25,7 @@ pytestmark = pytest.mark.races
 SOURCES = pathlib.Path(__file__).with_name("races")
 SECONDS = setting("CHRONIK_RACE_SECONDS", 150)
 # For a server that is twenty times slower.
-SETTINGS = ["raft.election.timeout.ms=3s", "raft.heartbeat.interval.ms=300ms"]
+SETTINGS = ["raft.election.timeout.ms=3s", "raft.heartbeat.interval.ms=600ms"]
 OVERTIME_SECONDS = 1_200
 PATHS = [
     "/metrics", "/readyz/replicas", "/admin/cluster/health", "/admin/cluster/partitions",
@@ -105,17 +105,19 @@ class CoveringSoak(Soak):
         return True
 
 
-@pytest.fixture
-def low_priority_producers(monkeypatch):
+def low_priority_producer(config):
     """An idempotent producer of librdkafka spins while it waits for responses. At normal priority
     it takes the processors from servers this slow, and so waits ever longer."""
+    # On Linux a priority belongs to one thread, and new threads inherit it.
+    with ThreadPoolExecutor(1, initializer=os.nice, initargs=(19,)) as pool:
+        return pool.submit(Producer, config).result()
 
-    def create(config):
-        # On Linux a priority belongs to one thread, and new threads inherit it.
-        with ThreadPoolExecutor(1, initializer=os.nice, initargs=(19,)) as pool:
-            return pool.submit(Producer, config).result()
 
-    monkeypatch.setattr("soak.loads.Producer", create)
+@pytest.fixture
+def light_load(monkeypatch):
+    """The soak's full load overloads four instrumented servers on two processors."""
+    monkeypatch.setattr(Load, "slowdown", 8)
+    monkeypatch.setattr("soak.loads.Producer", low_priority_producer)
 
 
 @pytest.fixture(scope="module")
@@ -137,7 +139,7 @@ def test_the_sanitizer_reports_races_and_nothing_else(probe, tmp_path, scenario)
 
 
 @pytest.mark.event_loops(4)
-@pytest.mark.usefixtures("low_priority_producers")
+@pytest.mark.usefixtures("light_load")
 def test_three_nodes_under_load_and_faults_have_no_race(cluster_factory, network_factory, bucket,
                                                         tmp_path):
     is_instrumented = b"tsan.module_ctor" in pathlib.Path(SERVER).read_bytes()

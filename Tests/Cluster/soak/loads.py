@@ -37,6 +37,9 @@ MIB = 1 << 20
 
 
 class Load:
+    # Multiplies the pause between a load's steps, for servers that cannot keep up.
+    slowdown = 1
+
     def __init__(self, cluster, name):
         self.cluster, self.name = cluster, name
         self.done = 0
@@ -77,7 +80,7 @@ class Load:
     def repeat(self, step, until, interval):
         def run():
             try:
-                while not until.wait(interval):
+                while not until.wait(interval * self.slowdown):
                     step()
             except Exception as error:
                 self.failure = error

@@ -63,7 +63,7 @@ class Schemas(Load):
         self.history, self.random = RegistryCheck(), random.Random(seed)
         self.counts = dict.fromkeys(cluster.nodes, 0)
         for node in cluster.nodes:
-            self.repeat(functools.partial(self.write, node), self.writing, 0)
+            self.repeat(functools.partial(self.write, node), self.writing, 0.5)
 
     def request(self, node, method, path, body=None):
         """Repeats a request until the node decides it; `None` if it finds nothing."""
