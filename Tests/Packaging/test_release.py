@@ -85,7 +85,7 @@ def test_each_file_has_its_checksum_and_a_row_in_the_notes(release, version):
     notes = (release / "NOTES.md").read_text()
     assert set(re.findall(r"^\| `(chronik\S+)` \|", notes, re.MULTILINE)) == files
     assert run("git", "-C", ROOT, "rev-parse", "HEAD").strip() in notes
-    assert "### Added" in notes and "](docs/" not in notes
+    assert "### Features" in notes and "](docs/" not in notes
 
 
 @pytest.mark.install
