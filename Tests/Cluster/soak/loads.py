@@ -192,8 +192,10 @@ class Stream(Load):
 
     def batches(self, node, check, start, end):
         def fetch():
+            # A replica that caught up by a snapshot must first download the records.
             with node.reader() as reader:
-                fetched = reader.fetch(self.name, check.partition, start, max_bytes=1 << 20)
+                fetched = reader.fetch(self.name, check.partition, start, wait_ms=10_000,
+                                       min_bytes=1, max_bytes=1 << 20)
             if fetched.error != NONE or fetched.high < end:
                 raise NotServed(f"error {fetched.error}, high watermark {fetched.high}")
             return fetched
