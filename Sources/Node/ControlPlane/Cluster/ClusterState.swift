@@ -8,8 +8,9 @@ import RaftRuntime
 
 /// Reads what this node knows of its cluster: the metadata, the heartbeats and its own replicas.
 ///
-/// A standalone node is a cluster of one.
-package struct ClusterState: Sendable {
+/// A standalone node is a cluster of one. This is a class because most services hold it: as a
+/// struct, each copy of a service would also copy the whole environment.
+package final class ClusterState: Sendable {
     private static let statusTimeout = Int64.seconds(1)
 
     package let nodeID: Int32
