@@ -366,6 +366,8 @@ case "quick":
         if ["KafkaServer", "RecordAPIs", "Partitions"].contains(target.name) {
             flags.append("-enforce-exclusivity=unchecked")
         }
+        // The linker can drop an unused function only if it has a section of its own.
+        flags += ["-Xfrontend", "-function-sections"]
         target.swiftSettings?.append(.unsafeFlags(flags))
         if ["CTOML", "CProtobuf"].contains(target.name) {
             target.cxxSettings = [.unsafeFlags(["-O0"])]
@@ -373,8 +375,11 @@ case "quick":
         // Packages take the programs without Swift's libraries, but Swift Testing is only dynamic,
         // and the tests inherit a program's linker flags. So the tests are linked in a second step.
         if linksStatically, target.type == .executable {
-            // Only what `program` made has linker settings.
-            target.linkerSettings?.append(.unsafeFlags(["-static-stdlib"]))
+            // Only what `program` made has linker settings. A static link exports every symbol by
+            // default, which makes the linker keep unused functions.
+            target.linkerSettings?.append(
+                .unsafeFlags(["-static-stdlib", "-Xlinker", "--no-export-dynamic"])
+            )
         }
     }
 default: break
