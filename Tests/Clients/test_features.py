@@ -19,18 +19,18 @@ def admin_of(broker):
 def test_a_new_node_is_at_the_newest_level(broker):
     with admin_of(broker) as admin:
         assert admin.describe_features() == {
-            FEATURE: {"supported": (1, 4), "finalized": (4, 4), "finalized_epoch": 3},
-            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 3},
+            FEATURE: {"supported": (1, 5), "finalized": (5, 5), "finalized_epoch": 4},
+            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 4},
             "metadata.version": {
                 "supported": (21, 29),
                 "finalized": (29, 29),
-                "finalized_epoch": 3,
+                "finalized_epoch": 4,
             },
-            "share.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 3},
-            "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 3},
-            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 3},
+            "share.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 4},
+            "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 4},
+            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 4},
         }
-        assert admin.update_features({FEATURE: 4}) == {FEATURE: "OK"}
+        assert admin.update_features({FEATURE: 5}) == {FEATURE: "OK"}
         with pytest.raises(InvalidUpdateVersionError):
             admin.update_features({FEATURE: ("UNSAFE_DOWNGRADE", 1)})
 
@@ -44,12 +44,12 @@ def test_the_level_is_held_back_until_the_setting_goes_and_never_after(tmp_path)
                 admin.update_features({FEATURE: 2})
         broker.options = ()
         with admin_of(broker.restart()) as admin:
-            assert admin.describe_features()[FEATURE]["finalized"] == (4, 4)
+            assert admin.describe_features()[FEATURE]["finalized"] == (5, 5)
         broker.options = HELD
         with pytest.raises(RuntimeError, match="the server did not start"):
             broker.restart()
         assert broker.stop() != 0
-        assert "feature level 4 is finalized, but node 1 supports only 1" in broker.log
+        assert "feature level 5 is finalized, but node 1 supports only 1" in broker.log
     finally:
         broker.stop()
 

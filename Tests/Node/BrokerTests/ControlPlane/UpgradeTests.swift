@@ -70,7 +70,7 @@ import Testing
         let refusal = #expect(throws: NodeError.self) {
             try Self.restart(machine, with: .initial)
         }
-        #expect(refusal?.description.hasPrefix("feature level 4 is finalized, but node 1") == true)
+        #expect(refusal?.description.hasPrefix("feature level 5 is finalized, but node 1") == true)
     }
 
     @Test(arguments: [1, 2, 3] as [UInt64])
@@ -87,7 +87,7 @@ import Testing
         }
         try Self.restart(cluster.machine(1), with: .newest)
         try cluster.eventually("every directory is marked") {
-            cluster.machines.allSatisfy { Self.properties(of: $0).contains("feature.level=4") }
+            cluster.machines.allSatisfy { Self.properties(of: $0).contains("feature.level=5") }
         }
         #expect(cluster.machines.allSatisfy { $0.image.featureLevel == .newest })
     }
@@ -162,7 +162,7 @@ import Testing
             return levels.map { Int64($0) } + [response.finalizedFeaturesEpoch]
         }
         for id: Int32 in 1...2 { try Self.restart(cluster.machine(id), with: .newest) }
-        #expect(try shown(by: 1) == [1, 4, 1, 0])
+        #expect(try shown(by: 1) == [1, 5, 1, 0])
         #expect(try shown(by: 3) == [1, 1, 1, 0])
         #expect(try Self.update(cluster, to: 1).errorCode == 0)
         let early = try Self.update(cluster, to: 2)
@@ -170,11 +170,11 @@ import Testing
         #expect(early.errorMessage?.contains("node 3 supports only level 1") == true)
         try Self.restart(cluster.machine(3), with: .newest)
         for version: Int16 in 0...2 {
-            let done = try Self.update(cluster, to: 4, version: version)
+            let done = try Self.update(cluster, to: 5, version: version)
             #expect(done.errorCode == 0 && done.errorMessage == nil)
             #expect(done.results.map(\.feature) == (version < 2 ? ["chronik.version"] : []))
         }
-        #expect(try shown(by: 1) == [1, 4, 4, 3])
+        #expect(try shown(by: 1) == [1, 5, 5, 4])
     }
 
     @Test func `UpdateFeatures refuses downgrades and what it does not know`() throws {
@@ -182,7 +182,7 @@ import Testing
         let refused = [
             try Self.update(cluster, to: 1), try Self.update(cluster, to: 1, type: 3),
             try Self.update(cluster, to: 0, type: 2), try Self.update(cluster, to: -1),
-            try Self.update(cluster, to: 5), try Self.update(cluster, to: 4, type: 0),
+            try Self.update(cluster, to: 6), try Self.update(cluster, to: 5, type: 0),
             try Self.update(cluster, to: 2, of: "metadata.version"),
             try Self.update(cluster, to: 2, of: String(repeating: "n", count: 32_767)),
         ]
