@@ -87,7 +87,7 @@ tests:
           - exp_labels: {severity: critical, job: chronik, instance: a}
             exp_annotations:
               summary: "Node a has 5% of its disk free."
-              remedy: "Shorten retention, delete a topic, or add a node and rebalance."
+              remedy: "Enlarge the disk, add a node and rebalance, shorten retention or delete a topic. After the last two, free the space with chronik undo purge --topic TOPIC, which cannot be undone."
 
   - interval: 1m
     input_series:
@@ -107,7 +107,7 @@ tests:
           - exp_labels: {severity: warning, job: chronik, instance: a}
             exp_annotations:
               summary: "The disk of node a will be full within six hours."
-              remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention."
+              remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention. Then free the space with chronik undo purge --topic TOPIC, which cannot be undone."
 
   - interval: 1m
     input_series:

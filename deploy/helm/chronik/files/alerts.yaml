@@ -46,7 +46,7 @@ groups:
           severity: critical
         annotations:
           summary: "Node {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free."
-          remedy: "Shorten retention, delete a topic, or add a node and rebalance."
+          remedy: "Enlarge the disk, add a node and rebalance, shorten retention or delete a topic. After the last two, free the space with chronik undo purge --topic TOPIC, which cannot be undone."
 
       - alert: ChronikDiskFillingUp
         expr: >-
@@ -57,7 +57,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of node {{ $labels.instance }} will be full within six hours."
-          remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention."
+          remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention. Then free the space with chronik undo purge --topic TOPIC, which cannot be undone."
 
       - alert: ChronikSlowDisk
         expr: histogram_quantile(0.99, rate(chronik_wal_commit_seconds_bucket[5m])) > 0.25
