@@ -16,7 +16,7 @@ BUILD_QUICK := CHRONIK_BUILD=quick CHRONIK_FUZZ=1 $(SWIFT_BUILD) --scratch-path 
 # Building the tests links some programs again, dynamically, so .build/bin keeps the static ones.
 keep-programs = @mkdir -p .build/bin && \
 	find .build/quick/release/ -maxdepth 1 -type f -executable $(1) -exec ln -f -t .build/bin {} +
-SOURCES := Package.swift Sources Tests Examples
+SOURCES := Package.swift Sources Tools Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
 # The integration tests that play many seeds, all in virtual time; `make check` leaves them out.

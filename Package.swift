@@ -9,7 +9,7 @@ let strict: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
-/// A folder of `Sources`, and of `Tests`.
+/// A folder of `Sources` or `Tools`, and of `Tests`.
 enum Area: String {
     case base = "Base"
     case raft = "Raft"
@@ -20,6 +20,8 @@ enum Area: String {
     case simulation = "Simulation"
     case programs = "Programs"
     case node = "Node"
+
+    var folder: String { (self == .simulation ? "Tools/" : "Sources/") + rawValue }
 }
 
 /// A library module of ours; scripts/check-layers holds it to these modules and theirs.
@@ -27,7 +29,7 @@ func module(_ name: String, in area: Area, _ imports: [Target.Dependency] = []) 
     .target(
         name: name,
         dependencies: imports,
-        path: "Sources/\(area.rawValue)/\(name)",
+        path: "\(area.folder)/\(name)",
         swiftSettings: strict
     )
 }
@@ -40,11 +42,11 @@ func publicModule(_ name: String, in area: Area, _ imports: [Target.Dependency] 
 }
 
 /// What runs for long has jemalloc in it: docs/decisions/0012-c-libraries-and-no-foundation.md.
-func program(_ name: String, _ imports: [Target.Dependency]) -> Target {
+func program(_ name: String, in root: String = "Sources", _ imports: [Target.Dependency]) -> Target {
     .executableTarget(
         name: name,
         dependencies: imports + ["CBaseline"],
-        path: "Sources/Programs/\(name)",
+        path: "\(root)/Programs/\(name)",
         swiftSettings: strict,
         // A sanitizer brings its own allocator.
         linkerSettings: Context.environment["CHRONIK_SANITIZE"] == nil
@@ -214,11 +216,19 @@ let package = Package(
                 "ConsoleAssets", "Broker",
             ]
         ),
-        program("chronik-bench", ["RaftGRPC", "RaftTransport", "Arguments", "KafkaClient"]),
-        program("chronik-sim", ["RaftScript", "RaftSimulation", "ClusterSimulation", "Arguments"]),
+        program(
+            "chronik-bench",
+            in: "Tools",
+            ["RaftGRPC", "RaftTransport", "Arguments", "KafkaClient"]
+        ),
+        program(
+            "chronik-sim",
+            in: "Tools",
+            ["RaftScript", "RaftSimulation", "ClusterSimulation", "Arguments"]
+        ),
         .executableTarget(
             name: "kafka-codegen",
-            path: "Sources/Programs/kafka-codegen",
+            path: "Tools/Programs/kafka-codegen",
             swiftSettings: strict
         ),
         .executableTarget(

@@ -10,7 +10,7 @@ from manual import PAGES, rows
 
 
 def source(name):
-    [path] = (ROOT / "Sources").rglob(name)
+    [path] = [path for folder in ("Sources", "Tools") for path in (ROOT / folder).rglob(name)]
     return path.read_text()
 
 
@@ -75,7 +75,8 @@ def test_the_tables_of_modules_have_every_library_module_in_its_area():
         areas.setdefault(area.title(), []).append(name)
     assert names_in("ARCHITECTURE.md", "Layers") == areas.pop("Node")
     shown = {link: sorted(names.split(", ")) for link, names in rows("ARCHITECTURE.md", "Areas")}
-    assert shown == {f"[{area}](Sources/{area})": names for area, names in areas.items()}
+    folders = {area: "Tools" if area == "Simulation" else "Sources" for area in areas}
+    assert shown == {f"[{area}]({folders[area]}/{area})": names for area, names in areas.items()}
     for area, names in areas.items():
         assert names_in("docs/internals/modules.md", area) == names
 

@@ -243,7 +243,7 @@ def test_the_limits_are_the_defaults():
 @pytest.fixture(scope="module")
 def variables():
     variables = {f"CHRONIK_{key.upper().replace('.', '_')}" for key in reference()[1]}
-    for source in [*(ROOT / "Tests").rglob("*"), *(ROOT / "Sources").rglob("*")]:
+    for source in [path for folder in ("Tests", "Sources", "Tools") for path in (ROOT / folder).rglob("*")]:
         if source.suffix in (".py", ".swift") and source != pathlib.Path(__file__).resolve():
             variables |= set(re.findall(r"CHRONIK_[A-Z_]+", source.read_text()))
     return variables
@@ -310,7 +310,7 @@ def test_links_lead_to_files(page):
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_paths_that_are_named_exist(page):
     """Those in code spans that begin with a folder of the repository, or are a file of it."""
-    folders = ("Sources", "Tests", "docs")
+    folders = ("Sources", "Tools", "Tests", "docs")
     for code in re.findall(r"`([^`\n]+)`", page.read_text()):
         if not re.fullmatch(r"[\w.+/-]+", code):
             continue
