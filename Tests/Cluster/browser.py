@@ -34,7 +34,7 @@ setTimeout(() => done(observer.disconnect()), 200);"""
 
 def program(name):
     path = shutil.which(name)
-    assert path, f"{name} is not installed; run scripts/setup --tests"
+    assert path, f"{name} is not installed; run scripts/setup --all-tests"
     return path
 
 
