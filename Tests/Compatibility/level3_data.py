@@ -75,6 +75,11 @@ class Level3Nodes(SecuredNodes):
     def registry(self, method, path, body=None):
         return registry.ask(registry.url_of(self.cluster.node(1)), method, path, body)
 
+    def registry_result(self, method, path, body=None):
+        status, response = self.registry(method, path, body)
+        assert status == 200, response
+        return response
+
     def worker(self, group, topic):
         return share_consumer(self.cluster.bootstrap, group, topic)
 
@@ -107,18 +112,20 @@ class Level3Nodes(SecuredNodes):
             for group in groups
         ]
 
-    def content(self):
-        def own_keys(resource):
-            listed = self.json(f"config get {resource}")
-            return {
-                row["key"]: row["value"]
-                for row in listed
-                if row["source"] in ("group", "subscription")
-            }
+    def own_keys(self, resource, *sources):
+        listed = self.json(f"config get {resource}")
+        return {row["key"]: row["value"] for row in listed if row["source"] in sources}
 
+    def records(self, *topics):
+        found = {topic: [] for topic in topics}
+        for line in self.run(f"consume {' '.join(topics)} --template %t,{TEMPLATE}").splitlines():
+            topic, record = line.split(",", 1)
+            found[topic].append(record)
+        return found
+
+    def content(self):
         def schemas(path):
-            status, response = self.registry("GET", path)
-            assert status == 200, response
+            response = self.registry_result("GET", path)
             # Later releases add the time of a version's record, and mark deleted versions.
             for version in response if path.startswith("/schemas") else []:
                 version.pop("ts", None)
@@ -133,14 +140,11 @@ class Level3Nodes(SecuredNodes):
         for topic in link["topics"]:
             (topic["promotion"] or {}).pop("lost_at_least", None)
         return {
-            "records": {
-                topic: self.run(f"consume {topic} --template {TEMPLATE}").splitlines()
-                for topic in topics
-            },
+            "records": self.records(*topics),
             "groups": rows(groups, "group", "protocol"),
             "starts": {group: self.starts(group) for group in (WORKERS, SLOW_WORKERS)},
             "configs": {
-                resource: own_keys(resource)
+                resource: self.own_keys(resource, "group", "subscription")
                 for resource in (
                     f"--group {WORKERS}",
                     f"--group {SLOW_WORKERS}",

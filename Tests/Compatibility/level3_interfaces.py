@@ -55,6 +55,12 @@ CALLS = """
 ACCEPTED = {"link promote": ["records:failed-over-flushed", "records:failed-over-logged"]}
 # These figures are known only once a link has heard from its source.
 MAY_BE_NULL = re.compile(r"link .*\.(lag|time_left|last_sync|rate) int")
+OWN_METRICS = ("chronik_share_", "chronik_link_", "chronik_schema_")
+# These have samples only once the link has followed its source, and the queues are read.
+LATE_METRICS = {
+    "chronik_link_followed_timestamp_seconds by link",
+    "chronik_share_group_oldest_record_timestamp_seconds by group",
+}
 SCHEMA = registry.fixed("Route")
 REQUESTS = [
     ("POST", "/subjects/route/versions", SCHEMA),
@@ -86,20 +92,22 @@ REQUESTS = [
 ]
 
 
-def registry_routes(nodes):
-    lines, guid = set(), nodes.registry("GET", "/subjects/customer/versions/1")[1]["guid"]
-    for method, route, body in REQUESTS:
-        status, response = nodes.registry(method, route.format(guid=guid), body)
+def registry_routes(nodes, requests, subject):
+    """The requests' `{guid}` and id 2 stand for those of the subject's first version."""
+    lines, first = set(), nodes.registry_result("GET", f"/subjects/{subject}/versions/1")
+    for method, route, body in requests:
+        path = route.format(guid=first["guid"]).replace("/ids/2", f"/ids/{first['id']}")
+        status, response = nodes.registry(method, path, body)
         fields = json_fields(response)
         lines |= {f"{method} {route} {status} {field}".strip() for field in fields}
     return lines
 
 
-def command_results(nodes):
+def command_results(nodes, calls):
     schema = nodes.folder / "order.avsc"
     schema.write_text(registry.fixed("Order")["schema"])
     lines = set()
-    for call in map(str.strip, CALLS.strip().splitlines()):
+    for call in map(str.strip, calls.strip().splitlines()):
         line = call.format(source=nodes.source.address, schema=schema)
         line += "".join(f" --accept {one}" for one in ACCEPTED.get(" ".join(call.split()[:2]), []))
         for result in nodes.run(f"{line} --format json").splitlines():
@@ -108,16 +116,15 @@ def command_results(nodes):
     return {line for line in lines if "--wait" in line or not MAY_BE_NULL.fullmatch(line)}
 
 
-def metrics(nodes):
-    """The families, and the labels of those that queues, links and the registry add."""
-    own = ("chronik_share_", "chronik_link_", "chronik_schema_")
+def metrics(nodes, own, awaited):
+    """The families, and the labels of those whose names have a prefix in `own`."""
 
     def observed():
         lines = metrics_of(nodes.cluster)
-        lines = {line for line in lines if " by " not in line or line.startswith(own)}
-        return "chronik_link_followed_timestamp_seconds by link" in lines and lines
+        return awaited <= lines and lines
 
-    return eventually(observed, "the link has followed its source")
+    lines = eventually(observed, f"there are samples of {awaited}")
+    return {line for line in lines if " by " not in line or line.startswith(own)}
 
 
 def observe(recorded, folder):
@@ -126,7 +133,7 @@ def observe(recorded, folder):
         nodes.reconnect()
         nodes.run(f"link status {LINK} --wait 60s")
         return {
-            "level3-metrics": metrics(nodes),
-            "registry-routes": registry_routes(nodes),
-            "level3-command-json": command_results(nodes),
+            "level3-metrics": metrics(nodes, OWN_METRICS, LATE_METRICS),
+            "registry-routes": registry_routes(nodes, REQUESTS, "avro-value"),
+            "level3-command-json": command_results(nodes, CALLS),
         }

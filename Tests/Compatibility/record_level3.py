@@ -111,12 +111,7 @@ def mirror(nodes, name):
 
 def register(nodes, name):
     """Returns each format's payload, and the highest id, whose schema is deleted for good."""
-
-    def change(method, path, body=None):
-        status, response = nodes.registry(method, path, body)
-        assert status == 200, response
-        return response
-
+    change = nodes.registry_result
     version, client, payloads = ROUNDS.index(name), registry.client_of(nodes.cluster.nodes), []
     for kind in (kind() for kind in FORMATS):
         context = SerializationContext(kind.topic, MessageField.VALUE)
@@ -130,6 +125,12 @@ def register(nodes, name):
         change("DELETE", f"/subjects/{subject}")
     change("DELETE", f"/subjects/gone_{name}?permanent=true")
     return payloads, highest
+
+
+def store(target, folder, manifest):
+    for name, pattern in (("nodes", "node*/data"), ("bucket", "bucket"), ("source", "source")):
+        pack(target / f"{name}.tar.xz", folder, pattern)
+    (target / "manifest.json").write_text(json.dumps(manifest, indent=1) + "\n")
 
 
 def record(target):
@@ -154,6 +155,4 @@ def record(target):
                 manifest["payloads"].append(payloads)
             take_point(nodes.cluster)
             manifest |= {"content": nodes.content(), "streams": nodes.streams_groups()}
-        for name, pattern in (("nodes", "node*/data"), ("bucket", "bucket"), ("source", "source")):
-            pack(target / f"{name}.tar.xz", folder, pattern)
-    (target / "manifest.json").write_text(json.dumps(manifest, indent=1) + "\n")
+        store(target, folder, manifest)

@@ -1,8 +1,9 @@
 """Records what a release promises. Run it once, in the checkout of the release:
 
     make build programs
-    CHRONIK_SERVER=$PWD/.build/release/chronik-server PYTHONPATH=Tests/Clients:Tests/Cluster \
-        .venv/bin/python Tests/Compatibility/record_release.py
+    export CHRONIK_SERVER=$PWD/.build/release/chronik-server
+    export PYTHONPATH=Tests/Clients:Tests/Cluster:scripts
+    .venv/bin/python Tests/Compatibility/record_release.py
 """
 
 import pathlib
@@ -10,9 +11,11 @@ import tempfile
 
 import command_lines
 import level3_interfaces
+import level4_interfaces
 import operated
 import record_data
 import record_level3
+import record_level4
 import record_secured
 import served
 import swift_api
@@ -20,7 +23,7 @@ from broker import SERVER
 from releases import FOLDER
 
 
-def record_interfaces(target, level3):
+def record_interfaces(release):
     interfaces = {
         "settings": command_lines.record_settings(),
         "flags": command_lines.record_flags(),
@@ -33,8 +36,10 @@ def record_interfaces(target, level3):
         interfaces |= {name: observe(cluster) for name, observe in served.OBSERVERS.items()}
     with tempfile.TemporaryDirectory() as folder:
         interfaces |= operated.observe(pathlib.Path(folder))
-    with tempfile.TemporaryDirectory() as folder:
-        interfaces |= level3_interfaces.observe(level3, pathlib.Path(folder))
+    for name, module in (("level3", level3_interfaces), ("level4", level4_interfaces)):
+        with tempfile.TemporaryDirectory() as folder:
+            interfaces |= module.observe(release / name, pathlib.Path(folder))
+    target = release / "interfaces"
     target.mkdir(parents=True)
     for name, lines in interfaces.items():
         (target / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
@@ -47,7 +52,8 @@ def main():
     record_data.record(release / "data")
     record_secured.record(release / "secured")
     record_level3.record(release / "level3")
-    record_interfaces(release / "interfaces", release / "level3")
+    record_level4.record(release / "level4")
+    record_interfaces(release)
 
 
 if __name__ == "__main__":

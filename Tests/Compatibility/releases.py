@@ -16,3 +16,10 @@ def recorded(release, name):
     lines = set((release / f"interfaces/{name}.txt").read_text().splitlines())
     assert lines
     return lines
+
+
+def recorded_by_any(name):
+    """The lines of all releases that have this interface, so that each is checked once."""
+    releases = [path.parents[1] for path in FOLDER.glob(f"*/interfaces/{name}.txt")]
+    assert releases
+    return set().union(*(recorded(release, name) for release in releases))

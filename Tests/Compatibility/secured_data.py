@@ -3,6 +3,7 @@
 import contextlib
 import hashlib
 import json
+import time
 
 from confluent_kafka import Producer
 
@@ -67,6 +68,10 @@ class SecuredNodes(ThreeNodes):
             return {node.partitions()[METADATA, 0]["high_watermark"] for node in nodes}
 
         eventually(lambda: len(applied()) == 1, "all nodes have the same metadata")
+
+    def accept_clock(self):
+        """After a downtime of more than a day, nothing expires by time until this is done."""
+        self.run(f"config set --cluster clock.accepted.time={int(time.time())}")
 
     def prepare_restore(self):
         for node in self.cluster.nodes:

@@ -1,5 +1,6 @@
 """The public Swift API, from the symbol graphs of the built modules: a line per declaration."""
 
+import functools
 import json
 import pathlib
 import subprocess
@@ -13,13 +14,17 @@ MODULES = ["Bytes", "Platform", "Raft", "RaftRuntime", "RaftTransport", "RaftTes
 REQUIRES = " requires "
 
 
+@functools.cache
+def triple():
+    return json.loads(subprocess.check_output(["swiftc", "-print-target-info"]))["target"]["triple"]
+
+
 def symbol_graphs(module, modules_folder, module_maps):
-    described = json.loads(subprocess.check_output(["swiftc", "-print-target-info"]))
     with tempfile.TemporaryDirectory() as folder:
         command = [
             "swift-symbolgraph-extract",
             *("-module-name", module, "-I", modules_folder, "-output-dir", folder),
-            *("-target", described["target"]["triple"], "-minimum-access-level", "public"),
+            *("-target", triple(), "-minimum-access-level", "public"),
             "-skip-synthesized-members",
             *(word for path in module_maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
         ]

@@ -1,6 +1,6 @@
 """What each release offered is still offered. Additions pass; removals and changes fail."""
 
-import functools
+import re
 import subprocess
 
 import pytest
@@ -9,7 +9,7 @@ import command_lines
 import operated
 import served
 import swift_api
-from releases import FOLDER, RELEASES, recorded
+from releases import RELEASES, recorded, recorded_by_any
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
 
@@ -26,17 +26,15 @@ def declarations():
 
 
 def test_the_releases_are_recorded():
-    assert {FOLDER / "0.1.0", FOLDER / "0.2.0", FOLDER / "0.3.0"} <= set(RELEASES)
+    assert {"0.1.0", "0.2.0", "0.3.0", "0.4.0"} <= {release.name for release in RELEASES}
 
 
-@each_release
-def test_settings(release):
-    assert sorted(command_lines.broken_settings(recorded(release, "settings"))) == []
+def test_settings():
+    assert sorted(command_lines.broken_settings(recorded_by_any("settings"))) == []
 
 
-@each_release
-def test_flags(release):
-    assert sorted(command_lines.broken_flags(recorded(release, "flags"))) == []
+def test_flags():
+    assert sorted(command_lines.broken_flags(recorded_by_any("flags"))) == []
 
 
 @pytest.mark.parametrize("name", served.OBSERVERS)
@@ -83,6 +81,12 @@ def test_a_setting_that_is_gone_or_changed_is_noticed(line):
     assert len(command_lines.broken_settings({line})) == 1
 
 
+def test_a_setting_that_is_ignored_cannot_hide_behind_another_of_its_batch():
+    other = "standalone variable CHRONIK_NODE_ID=2 -> num.partitions = 1"
+    ignored = "standalone variable IGNORED=2 -> node.id = 2"
+    assert command_lines.broken_settings({other, ignored}) == {f"{ignored}, but now: 1"}
+
+
 @pytest.mark.parametrize(
     "line",
     [
@@ -124,43 +128,39 @@ def test_a_field_of_a_route_that_is_gone_or_changed_is_noticed(changed):
     assert served.json_fields({"a": [{"b": 1}]}) - served.json_fields(changed)
 
 
-@pytest.fixture(scope="module")
-def compiled(tmp_path_factory):
-    """The declarations of a module with this source."""
-
-    @functools.cache
-    def compiled(source):
-        folder = tmp_path_factory.mktemp("module")
-        (folder / "Sample.swift").write_text(source)
-        command = ["swiftc", "-emit-module", "-module-name", "Sample", "Sample.swift"]
-        subprocess.run(command, cwd=folder, check=True)
-        return swift_api.declarations("Sample", swift_api.symbol_graphs("Sample", folder, []))
-
-    return compiled
-
-
 SAMPLE = """
 public protocol Machine { func apply() }
 public struct Entry: Equatable { public var term: Int; public func size() -> Int { 0 } }
 """
+# Old text, new text, and whether that breaks the API.
+CHANGES = [
+    ("public func size", "func size", True),
+    ("-> Int", "throws -> Int", True),
+    ("public var", "public private(set) var", True),
+    (": Equatable", "", True),
+    ("func apply() }", "func apply(); func reset() }", True),
+    ("func apply() }", "func apply(); func f() }\nextension Machine { public func f() {} }", False),
+    ("public func size", "public func added() {}; public func size", False),
+]
 
 
-@pytest.mark.parametrize(
-    "old, new, is_break",
-    [
-        ("public func size", "func size", True),
-        ("-> Int", "throws -> Int", True),
-        ("public var", "public private(set) var", True),
-        (": Equatable", "", True),
-        ("func apply() }", "func apply(); func reset() }", True),
-        (
-            "func apply() }",
-            "func apply(); func f() }\nextension Machine { public func f() {} }",
-            False,
-        ),
-        ("public func size", "public func added() {}; public func size", False),
-    ],
-)
+@pytest.fixture(scope="module")
+def compiled(tmp_path_factory):
+    """The declarations of each variant of the sample; one module has all, with numbered types."""
+    sources = [SAMPLE, *(SAMPLE.replace(old, new) for old, new, _ in CHANGES)]
+    folder = tmp_path_factory.mktemp("module")
+    numbered = [re.sub("Machine|Entry", rf"\g<0>_{n}_", text) for n, text in enumerate(sources)]
+    (folder / "Sample.swift").write_text("".join(numbered))
+    command = ["swiftc", "-emit-module", "-module-name", "Sample", "Sample.swift"]
+    subprocess.run(command, cwd=folder, check=True)
+    lines = swift_api.declarations("Sample", swift_api.symbol_graphs("Sample", folder, []))
+    return {
+        source: {line.replace(f"_{n}_", "") for line in lines if f"_{n}_" in line}
+        for n, source in enumerate(sources)
+    }
+
+
+@pytest.mark.parametrize("old, new, is_break", CHANGES)
 def test_a_change_of_the_swift_api_is_judged(compiled, old, new, is_break):
     assert old in SAMPLE
-    assert bool(swift_api.breaks(compiled(SAMPLE), compiled(SAMPLE.replace(old, new)))) == is_break
+    assert bool(swift_api.breaks(compiled[SAMPLE], compiled[SAMPLE.replace(old, new)])) == is_break

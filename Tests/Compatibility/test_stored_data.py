@@ -15,6 +15,7 @@ from releases import FOLDER, RELEASES
 from stored_data import (
     SECONDS,
     admin_client,
+    committed_offsets,
     content,
     digest,
     new_producer_id,
@@ -28,9 +29,11 @@ MANIFESTS = [path for release in RELEASES for path in sorted(release.glob("data/
 OUT_OF_ORDER_SEQUENCE_NUMBER = 45
 KILLED = FOLDER / "0.1.0/data/killed.json"
 
-each_directory = pytest.mark.parametrize(
-    "path", MANIFESTS, ids=lambda path: f"{path.parents[1].name}-{path.stem}"
-)
+
+def each_directory(tour=None):
+    mark = pytest.mark.tour("Acknowledged means on disk")
+    paths = [pytest.param(path, marks=[mark] if path == tour else []) for path in MANIFESTS]
+    return pytest.mark.parametrize("path", paths, ids=lambda p: f"{p.parents[1].name}-{p.stem}")
 
 
 def unpack(path, folder):
@@ -46,25 +49,49 @@ def partitions(shown):
             yield name, number, partition["log"]
 
 
-@each_directory
+def assert_records_are_found_by_time(nodes):
+    # Inside a batch of each client in each round, in every codec.
+    for offset in (4, 17, 34, 52):
+        found = [offset_at(nodes, "codecs", number, TIMESTAMP + offset) for number in range(5)]
+        assert found == [offset] * 5
+
+
+def assert_idempotent_producers_go_on(nodes, producers, end):
+    for number, producer in enumerate(producers):
+        repeated = bytes.fromhex(producer["last_batch"])
+        assert produce(nodes, "sequenced", 0, repeated) == (0, producer["offset"])
+        skipping, following = (
+            record_batches.encode(0, [b"x"], -1, producer["id"], 0, sequence)
+            for sequence in (producer["next_sequence"] + 1, producer["next_sequence"])
+        )
+        assert produce(nodes, "sequenced", 0, skipping)[0] == OUT_OF_ORDER_SEQUENCE_NUMBER
+        assert produce(nodes, "sequenced", 0, following) == (0, end + number)
+    newest = max(producer["id"] for producer in producers)
+    assert all(new_producer_id(address) > newest for address in nodes.addresses)
+
+
+@each_directory(tour=FOLDER / "0.4.0/data/three-nodes.json")
 def test_it_opens_whole_also_after_a_crash_and_after_a_clean_stop(path, tmp_path):
     manifest = unpack(path, tmp_path)
     with running(tmp_path, manifest["nodes"]) as nodes:
         assert content(nodes) == manifest["content"]
+        assert_records_are_found_by_time(nodes)
         for end in (nodes.kill, nodes.stop):
             end()
             nodes.start()
             assert content(nodes) == manifest["content"]
 
 
-@each_directory
+@each_directory()
 def test_it_takes_new_writes_and_keeps_them_through_a_crash(path, tmp_path):
     manifest = unpack(path, tmp_path)
-    before = manifest["content"]
+    before, producers = manifest["content"], manifest["producers"]
     with running(tmp_path, manifest["nodes"]) as nodes:
         for topic, number, log in partitions(before):
             batch = record_batches.encode(0, [b"new"])
             assert produce(nodes, topic, number, batch) == (0, log["end"])
+            if topic == "sequenced":
+                assert_idempotent_producers_go_on(nodes, producers, log["end"] + 1)
         admin = admin_client(nodes)
         admin.create_topics([NewTopic("deleted", 1, nodes.replicas)])["deleted"].result(SECONDS)
         for group in before["groups"]:
@@ -72,44 +99,19 @@ def test_it_takes_new_writes_and_keeps_them_through_a_crash(path, tmp_path):
         nodes.kill()
         nodes.start()
 
-        after = content(nodes)
-        assert after["groups"] == {
+        assert committed_offsets(nodes) == {
             group: offsets | {"codecs-4": [9, ""]} for group, offsets in before["groups"].items()
         }
         # Nothing of the earlier topic of this name comes back.
-        assert after["topics"]["deleted"]["partitions"][0]["log"]["end"] == 0
+        assert read_log(nodes, "deleted", 0)[1] == 0
         for topic, number, log in partitions(before):
-            start, _, (*old, new) = read_log(nodes, topic, number)
+            start, _, batches = read_log(nodes, topic, number)
+            old, new = batches[: log["batches"]], batches[log["batches"] :]
             assert (start, digest(old)) == (log["start"], log["sha256"])
-            assert record_batches.parse(new).records() == [(log["end"], None, b"new")]
-
-
-@each_directory
-def test_its_idempotent_producers_go_on(path, tmp_path):
-    manifest = unpack(path, tmp_path)
-    end = manifest["content"]["topics"]["sequenced"]["partitions"][0]["log"]["end"]
-    with running(tmp_path, manifest["nodes"]) as nodes:
-        for number, producer in enumerate(manifest["producers"]):
-            repeated = bytes.fromhex(producer["last_batch"])
-            assert produce(nodes, "sequenced", 0, repeated) == (0, producer["offset"])
-            skipping, following = (
-                record_batches.encode(0, [b"x"], -1, producer["id"], 0, sequence)
-                for sequence in (producer["next_sequence"] + 1, producer["next_sequence"])
-            )
-            assert produce(nodes, "sequenced", 0, skipping)[0] == OUT_OF_ORDER_SEQUENCE_NUMBER
-            assert produce(nodes, "sequenced", 0, following) == (0, end + number)
-        newest = max(producer["id"] for producer in manifest["producers"])
-        assert all(new_producer_id(address) > newest for address in nodes.addresses)
-
-
-@each_directory
-def test_its_records_are_found_by_time(path, tmp_path):
-    manifest = unpack(path, tmp_path)
-    with running(tmp_path, manifest["nodes"]) as nodes:
-        # Inside a batch of each client in each round, in every codec.
-        for offset in (4, 17, 34, 52):
-            found = [offset_at(nodes, "codecs", number, TIMESTAMP + offset) for number in range(5)]
-            assert found == [offset] * 5
+            values = [b"new"] + [b"x"] * (len(producers) if topic == "sequenced" else 0)
+            assert [record_batches.parse(batch).records() for batch in new] == [
+                [(offset, None, value)] for offset, value in enumerate(values, log["end"])
+            ]
 
 
 def test_the_killed_node_has_data_in_segments_and_in_its_wal_alone():
