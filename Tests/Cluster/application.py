@@ -1,5 +1,8 @@
 """The supervised processes of a consume-transform-produce application."""
 
+import time
+
+from allowance import resume_loads
 from cluster import eventually
 from transformer import SLOTS, Transformer
 
@@ -16,7 +19,18 @@ class Application:
         ]
 
     def wait(self, condition, what):
+        """Grants the load steps at growing intervals: at most 15 before the wait times out.
+
+        One step is not enough, because a transformer may copy all of it in one transaction, or
+        before the other has joined the group.
+        """
+        next_step, interval = 0, 0.2
+
         def supervised():
+            nonlocal next_step, interval
+            if time.monotonic() >= next_step:
+                resume_loads()
+                next_step, interval = time.monotonic() + interval, interval * 1.5
             for transformer in self.transformers:
                 transformer.supervise()
             return condition()

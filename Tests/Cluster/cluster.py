@@ -22,6 +22,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import event_loops
 import record_batches
+from allowance import resume_loads
 from broker import ENVIRONMENT, SERVER
 from kafka_wire import Closed, ReplicaReader, WrongAnswer
 from ports import free_address
@@ -33,7 +34,8 @@ METADATA = "__chronik_metadata"
 
 def eventually(condition, what, seconds=SECONDS):
     """Waits until `condition` returns something true, and returns that."""
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
+    deadline = began + seconds
     pause = threading.Event()
     while True:
         asked = time.monotonic()
@@ -45,8 +47,10 @@ def eventually(condition, what, seconds=SECONDS):
             return found
         if time.monotonic() > deadline:
             raise TimeoutError(f"not within {seconds} s: {what}{problem}")
-        # A costly condition must leave processor time to the nodes that it waits for.
-        pause.wait(min(0.005 + 4 * (time.monotonic() - asked), 0.1))
+        # A costly condition must leave processor time to the nodes that it waits for, and a
+        # long wait must not cost in proportion to its length.
+        now = time.monotonic()
+        pause.wait(min(0.005 + 4 * (now - asked), 0.1) + min((now - began) / 10, 0.2))
 
 
 class NotServed(Exception):
@@ -99,6 +103,7 @@ class Node:
     def start(self, *extra):
         """Starts the process, without waiting for it."""
         assert not self.is_running, self
+        resume_loads()
         self.extra = list(extra)
         self.incarnation += 1
         self.log_from = self.log_file.stat().st_size if self.log_file.exists() else 0
@@ -142,12 +147,14 @@ class Node:
 
     def kill(self):
         """As a crash would: no warning, no time."""
+        resume_loads()
         self.signal(signal.SIGKILL)
         self.process.wait()
         self.is_paused = False
 
     def terminate(self, seconds=SECONDS):
         """As an operator would; returns the exit code."""
+        resume_loads()
         self.signal(signal.SIGTERM)
         return self.process.wait(timeout=seconds)
 
@@ -155,12 +162,14 @@ class Node:
         return self.process.wait(timeout=seconds)
 
     def pause(self):
+        resume_loads()
         self.signal(signal.SIGSTOP)
         # Until then it may yet answer.
         os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         self.is_paused = True
 
     def resume(self):
+        resume_loads()
         self.signal(signal.SIGCONT)
         self.is_paused = False
 
@@ -217,6 +226,7 @@ class Node:
 
     def transfer(self, topic, partition, target):
         path = f"/admin/cluster/transfer-leader/{topic}/{partition}/{target.number}"
+        resume_loads()
         return self.ask(path, method="POST")
 
     def metrics(self, prefix=""):
@@ -318,6 +328,7 @@ class Cluster:
 
     def kill_all(self):
         """As a power cut would: nobody hears of the others' end."""
+        resume_loads()
         for node in self.nodes:
             if node.is_running:
                 node.signal(signal.SIGKILL)

@@ -12,6 +12,7 @@ sys.path.insert(0, str(ROOT / "Tests/Clients"))
 import history_check  # noqa: E402
 import load  # noqa: E402
 import network as networks  # noqa: E402
+from allowance import resume_loads  # noqa: E402
 from cluster import Cluster, say  # noqa: E402
 from history import History  # noqa: E402
 from observer import Observer  # noqa: E402
@@ -54,7 +55,7 @@ def network_factory(needs_namespace):
 
     def make(count=3, seed=0):
         try:
-            made.append(networks.Network(count, seed))
+            made.append(networks.Network(count, seed, resume_loads))
         except networks.Unavailable as reason:
             pytest.skip(f"needs network namespaces: {reason}")
         return made[-1]
@@ -114,6 +115,23 @@ def clusters(bucket, cluster_factory):
     return Clusters(cluster_factory, bucket)
 
 
+@pytest.fixture(scope="session")
+def chromium(tmp_path_factory):
+    """One for all tests of a process; whoever has used it resets it."""
+    # Runs without a browser are spared the import of Selenium.
+    from browser import Browser
+
+    browser = Browser(tmp_path_factory.mktemp("chromium"))
+    yield browser
+    browser.close()
+
+
+@pytest.fixture
+def browser(chromium):
+    yield chromium
+    chromium.reset()
+
+
 @pytest.fixture
 def history(tmp_path):
     history = History(tmp_path / "history.jsonl")
@@ -122,20 +140,22 @@ def history(tmp_path):
 
 
 @pytest.fixture
-def cluster(cluster_factory, transport):
+def cluster(request, cluster_factory, transport):
     """Three nodes on loopback, ready, with a leader of their metadata."""
     cluster = cluster_factory(transport=transport).start()
     cluster.wait_leader()
-    cluster.observer.start()
+    if "verify" in request.fixturenames:
+        cluster.observer.start()
     return cluster
 
 
 @pytest.fixture
-def far_cluster(cluster_factory, transport, network):
+def far_cluster(request, cluster_factory, transport, network):
     """Three nodes in namespaces of their own, with `network` between them."""
     cluster = cluster_factory(transport=transport, network=network).start()
     cluster.wait_leader()
-    cluster.observer.start()
+    if "verify" in request.fixturenames:
+        cluster.observer.start()
     return cluster
 
 

@@ -9,6 +9,7 @@ import re
 import subprocess
 
 import manual
+from allowance import resume_loads
 from broker import ENVIRONMENT, ROOT, SERVER
 
 BLOCKS = manual.blocks(ROOT / "docs/operate/operations.md")
@@ -60,6 +61,7 @@ def follow(heading, on, new=()):
             cluster.wait_ready(new)
         else:
             assert block.language == "sh" and "sudo" not in block.text, block.place
+            resume_loads()
             done = subprocess.run(
                 ["bash", "-euo", "pipefail", "-c", block.text],
                 cwd=cluster.directory,

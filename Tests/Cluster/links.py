@@ -12,6 +12,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer
 from confluent_kafka import KafkaError as Error
 
 import manual
+from allowance import Allowance
 from broker import ROOT, SERVER
 from cluster import SECONDS, NotServed, eventually, stand_alone
 from command import Chronik
@@ -205,15 +206,17 @@ class TransactionLoad(threading.Thread):
         self.codec, self.topic, self.changelog = codec, topic, changelog
         self.producer = site.transactional_producer(codec, **{"compression.type": codec})
         self.committed, self.aborted, self.failure = [], [], None
+        self.allowance = Allowance(8)
         self.stopping = threading.Event()
         self.start()
 
     def run(self):
         try:
-            for number in itertools.count():
-                self.transact(number)
-                if self.stopping.wait(0.02):
-                    return
+            with self.allowance:
+                numbers = itertools.count()
+                while not self.stopping.wait(0.02):
+                    if self.allowance.take():
+                        self.transact(next(numbers))
         except KafkaException as error:
             self.failure = error
 

@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 import history as histories
 import record_batches
+from allowance import Allowance
 from cluster import eventually
 
 SECONDS = 60
@@ -42,16 +43,17 @@ def stop_all():
 
 
 class ProducerLoad:
-    """Sends records at a steady rate to all partitions of a topic, until it is told to finish.
+    """Sends records at a steady rate to all partitions of a topic, within its `Allowance`.
 
     A record's key says who sent it as which; its value is as long as `sizes` says in turn.
     """
 
     def __init__(self, cluster, history, topic, partitions, acks="all", idempotent=True, rate=500,
-                 sizes=(100,), config=None):
+                 sizes=(100,), config=None, ahead=None):
         self.name = f"producer-{next(names)}"
         self.history, self.topic, self.partitions = history, topic, partitions
         self.idempotent, self.rate, self.sizes = idempotent, rate, sizes
+        self.allowance = Allowance(ahead or rate // 5)
         self.statistics = None
         self.acknowledged = 0
         self.errors = []
@@ -127,16 +129,20 @@ class ProducerLoad:
 
     def run(self):
         sizes = itertools.cycle(self.sizes)
-        while not self.stopping.is_set():
-            self.send(next(sizes))
-            self.producer.poll(0)
-            self.stopping.wait(1 / self.rate)
-            self.producer.poll(0)
+        with self.allowance:
+            while not self.stopping.is_set():
+                # Only a poll delivers the answers that are outstanding.
+                if self.allowance.take(0.01 if len(self.producer) else 0.1):
+                    self.send(next(sizes))
+                    self.producer.poll(0)
+                    self.stopping.wait(1 / self.rate)
+                self.producer.poll(0)
 
     def wait_acknowledged(self, more, seconds=SECONDS):
         """Until so many records more are acknowledged than are now."""
         with self.changed:
             wanted = self.acknowledged + more
+            self.allowance.grant(more)
             done = self.changed.wait_for(lambda: self.acknowledged >= wanted, seconds)
             assert done, f"{self.name}: {more + self.acknowledged - wanted} of {more} " \
                          f"acknowledged in {seconds} s; errors {self.errors[:3]}"

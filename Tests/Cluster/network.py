@@ -59,8 +59,9 @@ class Network:
     """Namespaces 1 to `count`, their links to each other and to this process."""
 
     # The interface names of this process are those of one network at a time.
-    def __init__(self, count, seed=0):
+    def __init__(self, count, seed=0, before_change=lambda: None):
         self.nodes = range(1, count + 1)
+        self.before_change = before_change
         self.holders = {}
         if not os.path.exists("/dev/net/tun"):
             raise Unavailable("there is no /dev/net/tun")
@@ -129,6 +130,7 @@ class Network:
 
     def tell(self, **rule):
         """Changes the links and returns once that is so."""
+        self.before_change()
         self.switch.stdin.write(json.dumps(rule) + "\n")
         self.switch.stdin.flush()
         return json.loads(self.switch.stdout.readline())
@@ -154,6 +156,7 @@ class Network:
         return self.tell(links=[], rule={})
 
     def clients_reach(self, node, reach):
+        self.before_change()
         run("ip", "link", "set", f"client{node}", "up" if reach else "down")
 
     def close(self):

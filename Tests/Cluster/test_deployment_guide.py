@@ -11,6 +11,7 @@ import group_offsets
 import guide
 import load
 import manual
+from allowance import Allowance
 from broker import ROOT
 from cluster import METADATA, SECONDS, eventually
 from load import ProducerLoad, SteadyConsumerLoad, create_topic
@@ -26,6 +27,7 @@ class Committer:
         self.address, self.history, self.topic = node.address, history, topic
         self.commits = 0
         self.problem = None
+        self.allowance = Allowance(30)
         self.stopping = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         load.begun.append(self)
@@ -45,11 +47,13 @@ class Committer:
 
     def run(self):
         try:
-            while not self.stopping.wait(0.05):
-                group = f"busy-{self.commits % 10}"
-                self.read(group)
-                self.commit(group, self.commits // 10)
-                self.commits += 1
+            with self.allowance:
+                while not self.stopping.wait(0.05):
+                    if self.allowance.take():
+                        group = f"busy-{self.commits % 10}"
+                        self.read(group)
+                        self.commit(group, self.commits // 10)
+                        self.commits += 1
         except Exception as error:
             self.problem = error
 
@@ -82,8 +86,10 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
     guide.follow("Three nodes in production", on=home, new=nodes[:3])
 
     create_topic(cluster, history, topic, PARTITIONS)
-    producers = [ProducerLoad(cluster, history, topic, PARTITIONS, rate=50, sizes=sizes).start()
-                 for sizes in ((100,), (100, 5_000))]
+    producers = [
+        ProducerLoad(cluster, history, topic, PARTITIONS, rate=50, sizes=sizes, ahead=100).start()
+        for sizes in ((100,), (100, 5_000))
+    ]
     consumer = SteadyConsumerLoad(cluster, history, topic, PARTITIONS).start()
     committer = Committer(home, history, topic)
     # These are written once, so only a move that copies them keeps them.

@@ -42,6 +42,7 @@ def test_a_group_survives_the_loss_of_its_coordinator(cluster, history, topic, v
     def consume(count):
         """Reads so many records more, committing what was read."""
         wanted = len(read) + count
+        load.allowance.grant(count)
 
         def enough():
             for message in consumer.consume(100, timeout=0.2):

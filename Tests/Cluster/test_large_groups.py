@@ -1,4 +1,4 @@
-"""50 consumers join, leave and crash over 500 partitions, in each group protocol and in both."""
+"""Up to 50 consumers join, leave and crash over 500 partitions, in each protocol and in both."""
 
 import itertools
 import time
@@ -11,9 +11,10 @@ from confluent_kafka.admin import AdminClient
 from cluster import eventually, say
 from group_members import Host, Ownership
 from load import create_topic
+from sizes import sized
 
-PARTITIONS = 500
-HOSTS, MEMBERS_PER_HOST = 10, 5
+PARTITIONS = sized(50, full=500)
+HOSTS, MEMBERS_PER_HOST = 10, sized(2, full=5)
 SECONDS = 120
 
 

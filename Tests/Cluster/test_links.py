@@ -6,6 +6,7 @@ import shutil
 import pytest
 from confluent_kafka import KafkaError
 
+from allowance import resume_loads
 from certificates import Authority
 from cluster import SECONDS, eventually
 from command import Chronik
@@ -37,12 +38,15 @@ def test_a_move_under_load_and_kills_keeps_every_offset(cluster_factory):
 
     def wait_for_more():
         before = eventually(copied, "every mirror has a leader")
+        resume_loads()
         eventually(
             lambda: all(new > old for new, old in zip(copied() or before, before, strict=True)),
             "every mirror grows",
         )
 
     try:
+        for load in loads:
+            load.allowance.grant(10)
         eventually(has_gaps, "the source has compacted")
         target.chronik.run("link", "create", "move", "--from", source.bootstrap)
         wait_for_more()

@@ -8,9 +8,10 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, Resourc
 
 from cluster import eventually, say
 from load import create_topic, list_topics, setting
+from sizes import sized
 
 # 2,000 take a few minutes.
-TOPICS = setting("CHRONIK_CLUSTER_TOPICS", 200)
+TOPICS = setting("CHRONIK_CLUSTER_TOPICS", sized(40, full=200))
 BATCH = max(20, TOPICS // 20)
 SECONDS = 60
 # Of one attempt to create topics.

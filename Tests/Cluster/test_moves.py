@@ -9,6 +9,7 @@ from kafka import TopicPartition
 from kafka.admin import KafkaAdminClient
 from kafka.errors import KafkaConnectionError
 
+from allowance import resume_loads
 from cluster import eventually
 from load import ProducerLoad, create_topic
 
@@ -178,6 +179,7 @@ def reassignments(admin, places=None):
 def move(cluster, admin, topic, target):
     """Asks for other replicas and waits until they are there, and nobody else."""
     place = TopicPartition(topic, 0)
+    resume_loads()
     reassign(admin, place, target)
 
     def done():

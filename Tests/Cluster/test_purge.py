@@ -94,6 +94,7 @@ def test_purged_bytes_are_in_no_file_and_no_object(clusters, bucket, history):
     for topic in batches:
         if not topic.endswith("other"):
             assert (holding in clusters.listed_points()) == (topic != "tiered-cut")
+            load.allowance.grant(50)
             chronik.run("undo", "purge", "--topic", topic, "--yes", "--wait", PURGE_TIME,
                         timeout=SECONDS)
     assert files_with(SECRET, cluster) == []

@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 import group_offsets
 import s3_proxy as faults
+from allowance import resume_loads
 from application import Application
 from cluster import NotServed, eventually
 from load import ProducerLoad, create_topic, list_topics
@@ -153,6 +154,7 @@ def test_three_nodes_destroyed_under_transactions_are_restored(clusters, history
         busy = application.transformers[1]
         for _ in range(3):
             promised_records, promised_offsets = acknowledged(history), offsets_of(old, "input")
+            resume_loads()
             take_point(old)
             commits = busy.count("committed")
             application.wait(lambda n=commits: busy.count("committed") > n, "one more commit")
@@ -195,6 +197,7 @@ def test_three_nodes_destroyed_under_transactions_are_restored(clusters, history
     wait_for_no_problem(new.node(1))
 
 
+@pytest.mark.tour("Backup is built in")
 def test_a_standalone_node_becomes_a_cluster(clusters, history, topic):
     settings = {"log.remote.storage.enable": "true", "log.local.retention.bytes": LOCAL_BYTES}
     old = clusters.start(1, settings=settings)

@@ -9,10 +9,11 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from cluster import METADATA, eventually, say
 from load import ConsumerLoad, Prober, ProducerLoad, create_topic, setting
+from sizes import sized
 
 PARTITIONS = 3
-ROUNDS = setting("CHRONIK_CLUSTER_ROUNDS", 3)
-FAILOVERS = setting("CHRONIK_CLUSTER_FAILOVERS", 10)
+ROUNDS = setting("CHRONIK_CLUSTER_ROUNDS", sized(1, full=3))
+FAILOVERS = setting("CHRONIK_CLUSTER_FAILOVERS", sized(3, full=10))
 
 
 def seeded():
@@ -132,6 +133,7 @@ def test_the_followers_hold_the_same_bytes(cluster, history, topic, verify):
         assert all(node.stored(topic, partition) == wanted for node in cluster.nodes)
 
 
+@pytest.mark.tour("Acknowledged means on disk")
 def test_a_leader_killed_under_load_loses_nothing(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
     rng = seeded()
@@ -234,6 +236,7 @@ def test_a_follower_away_past_the_end_of_the_log_gets_a_snapshot(cluster_factory
     assert after > before
 
 
+@pytest.mark.tour("Acknowledged means on disk")
 def test_a_power_cut_of_the_whole_cluster_loses_nothing(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
     rng = seeded()

@@ -1,20 +1,22 @@
 """Random faults, all at once, from a seed: whatever happens, the checker finds nothing.
 
-CHRONIK_CLUSTER_SCHEDULES runs of CHRONIK_CLUSTER_SECONDS each; CHRONIK_SEED is the first's seed.
+CHRONIK_CLUSTER_SCHEDULES runs of CHRONIK_CLUSTER_SECONDS faults each, which last a second on
+average; CHRONIK_SEED is the first's seed.
 """
 
 import os
 import random
 import threading
-import time
 
 import pytest
 
+from allowance import resume_loads
 from cluster import say
 from load import ProducerLoad, SteadyConsumerLoad, create_topic, setting
+from sizes import sized
 
 SCHEDULES = setting("CHRONIK_CLUSTER_SCHEDULES", 2)
-SECONDS = setting("CHRONIK_CLUSTER_SECONDS", 15)
+STEPS = setting("CHRONIK_CLUSTER_SECONDS", sized(5, full=15))
 SEED = setting("CHRONIK_SEED", random.randrange(2**31))
 PARTITIONS = 3
 TRANSPORTS = os.environ.get("CHRONIK_TRANSPORTS", "framed,grpc").split(",")
@@ -33,11 +35,11 @@ class Faults:
             (2, self.heal), (2, self.quiet), (1, self.pause_majority),
         ]
 
-    def run(self, seconds):
+    def run(self, steps):
         weights, harms = zip(*self.harms())
-        end = time.monotonic() + seconds
         pause = threading.Event()
-        while time.monotonic() < end:
+        for _ in range(steps):
+            resume_loads()
             (harm,) = self.rng.choices(harms, weights)
             harm()
             pause.wait(self.rng.uniform(0.05, 2))
@@ -168,7 +170,7 @@ def test_no_schedule_of_faults_loses_anything(cluster_factory, network_factory, 
     reader = SteadyConsumerLoad(cluster, history, topic, PARTITIONS).start()
     for load in loads:
         load.start()
-    Faults(cluster, network, history, rng).run(SECONDS)
+    Faults(cluster, network, history, rng).run(STEPS)
     for load in loads:
         load.wait_acknowledged(1)
     total = sum(load.finish() for load in loads)

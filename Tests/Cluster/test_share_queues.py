@@ -27,6 +27,7 @@ from share_groups import (
     work,
 )
 from share_workers import Host, Ledger, is_poisonous
+from sizes import sized
 from tiering import (
     KIB,
     MIB,
@@ -38,8 +39,8 @@ from tiering import (
     wait_until_only_remote,
 )
 
-RECORDS = setting("CHRONIK_SHARE_RECORDS", 6000)
-ROUNDS = 3 if RECORDS < 50_000 else 10
+RECORDS = setting("CHRONIK_SHARE_RECORDS", sized(2000, full=6000))
+ROUNDS = sized(1, full=3) if RECORDS < 50_000 else 10
 SECONDS = 120 + RECORDS // 500
 PARTITIONS, HOSTS, WORKERS_PER_HOST = 2, 5, 4
 KEYS = 498

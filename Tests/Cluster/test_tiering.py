@@ -6,6 +6,7 @@ from confluent_kafka.admin import AdminClient
 import record_batches
 from cluster import NotServed, eventually, say
 from load import create_topic, setting
+from sizes import sized
 from tiering import (
     MIB,
     SECONDS,
@@ -21,10 +22,10 @@ from tiering import (
 pytestmark = pytest.mark.object_storage
 
 # At 2,048 MiB, local retention is 64 MiB and uploads have their default size.
-TOTAL_BYTES = setting("CHRONIK_TIERED_MIB", 512) * MIB
+TOTAL_BYTES = setting("CHRONIK_TIERED_MIB", sized(64, full=512)) * MIB
 LOCAL_BYTES = TOTAL_BYTES // 32
 PARTITIONS = 2
-ROUNDS = 8
+ROUNDS = sized(2, full=8)
 KEPT_POINTS = 3
 
 

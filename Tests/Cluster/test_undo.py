@@ -15,6 +15,7 @@ from confluent_kafka.admin import (
 
 import group_offsets
 import record_batches
+from allowance import resume_loads
 from cluster import eventually
 from command import Chronik
 from load import ProducerLoad, create_topic
@@ -143,6 +144,7 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     successors = operator.fill(topics("reused"), count=2)
     wait(admin.delete_records([TopicPartition(*place, offset)
                                for place, offset in at(7, "truncated").items()]))
+    resume_loads()
     wait(admin.delete_records([TopicPartition("load", p, 5) for p in range(PARTITIONS)]))
     for topic in topics("shortened"):
         operator.configure(topic, "retention.ms", "7")
@@ -189,6 +191,7 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     names = {topic: topic for topic in written} | {
         topic: f"{topic}-back" for topic in topics("reused", "compacted")}
     for topic, name in [*names.items(), ("load", "load")]:
+        resume_loads()
         chronik.run("undo", "topic", topic, *(["--as", name] if name != topic else []), "--yes")
     for group in ["reset", "dropped"]:
         chronik.run("undo", "group", group, "--yes")
