@@ -15,6 +15,9 @@ from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibi
 
 from avro_schemas import Model, TooDeep
 from schema_probe import ask, schema
+from sizes import sized
+
+SEEDS = sized(300, full=1000)
 
 
 def ours(avro_json):
@@ -33,14 +36,14 @@ def library_verdict(reader, writer):
     return result.compatibility is SchemaCompatibilityType.compatible
 
 
-def test_verdicts_on_2000_seeded_pairs_equal_the_librarys():
+def test_verdicts_on_seeded_pairs_equal_the_librarys():
     pairs = []
-    for seed in range(1000):
+    for seed in range(SEEDS):
         old = Model(random.Random(seed))
         new, old = old.changed().schema(), old.schema()
         pairs += [(new, old), (old, new)]
     expected = [library_verdict(*pair) for pair in pairs]
-    assert 600 < sum(expected) < 1400
+    assert 0.3 < sum(expected) / len(pairs) < 0.7
     for pair, verdict, wanted in zip(pairs, our_verdicts(pairs), expected, strict=True):
         assert verdict == wanted, json.dumps(pair)
 
@@ -211,7 +214,7 @@ def without_times(text):
 
 
 def seeded_records():
-    for seed in range(1000):
+    for seed in range(SEEDS):
         model = Model(random.Random(seed))
         text = json.dumps(model.schema())
         parsed = avro.schema.parse(without_times(text))
@@ -232,7 +235,7 @@ def library_value(parsed, payload):
 
 def test_seeded_records_decode_as_in_the_library_and_encode_again():
     records = list(seeded_records())
-    assert len(records) > 700
+    assert len(records) > 0.7 * SEEDS
     decoded = ask([{"schema": s, "payload": base64.b64encode(p).decode()} for s, _, p in records])
     assert [response for response in decoded if "error" in response] == []
     encoded = ask(

@@ -9,7 +9,9 @@ import pytest
 from jsonschema import Draft7Validator, Draft202012Validator
 
 from schema_probe import ask, schema
+from sizes import sized
 
+SEEDS = range(sized(100, full=300))
 TYPES = ["null", "boolean", "object", "array", "string", "number", "integer"]
 NAMES = ["a", "b", "ab"]
 
@@ -101,7 +103,7 @@ def ours(value):
 @pytest.mark.parametrize("library", [Draft7Validator, Draft202012Validator])
 def test_seeded_documents_are_valid_exactly_if_the_library_says_so(library):
     cases = []
-    for seed in range(300):
+    for seed in SEEDS:
         generator = Generator(seed, library)
         root = generator.root()
         cases += [(root, document(generator.rng)) for _ in range(6)]
@@ -115,7 +117,7 @@ def test_seeded_documents_are_valid_exactly_if_the_library_says_so(library):
 @pytest.mark.parametrize("with_risks", [False, True])
 def test_a_compatible_reader_allows_the_documents_that_the_writer_allows(with_risks):
     pairs = []
-    for seed in range(300):
+    for seed in SEEDS:
         # The verdict takes the branches of oneOf not to overlap; only a risk says that these do.
         generator = Generator(seed, Draft7Validator, left_out=[] if with_risks else ["oneOf"])
         new = generator.root()

@@ -23,6 +23,7 @@ from confluent_kafka.admin import (
 
 from broker import Broker
 from ports import free_port
+from sizes import sized
 
 MIB = 1 << 20
 
@@ -220,7 +221,7 @@ def test_what_only_the_log_has_survives_a_crash_while_it_is_short_of_space(tmp_p
     try:
         make_topic(broker, "many", partitions)
         acknowledged = []
-        for round in range(8):
+        for round in range(sized(4, full=8)):
             values = [b"%d:%d:" % (round, n) + b"x" * 3_000 for n in range(230)]
             some, errors = produce(
                 broker, "many", values, lambda value: int(value.split(b":")[1]) % partitions

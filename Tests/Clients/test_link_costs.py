@@ -8,10 +8,12 @@ from confluent_kafka.admin import NewTopic
 
 from command import Chronik
 from raw_requests import RawClient, fetch, first_partition_error
+from sizes import sized
 from test_allocations import TOPIC, CountedServer, Producer
 from test_link_api import SECONDS, eventually, site, wait  # noqa: F401
 
 RECORDS = 60
+IDLE_PARTITIONS = sized(330, full=1_980)
 
 
 def requests(broker, api):
@@ -20,7 +22,7 @@ def requests(broker, api):
         return int(re.search(series, response.read().decode(), re.MULTILINE)[1])
 
 
-def test_a_fetch_among_2000_mirrors_allocates_at_most_twice_as_much_as_among_20(site, tmp_path):  # noqa: F811
+def test_a_fetch_among_many_mirrors_allocates_little_more_than_among_20(site, tmp_path):  # noqa: F811
     source = site("event.loops=1")
     wait(source.admin.create_topics([NewTopic(TOPIC, 20)]))
     standby = CountedServer(tmp_path, "--set", "link.sync.interval.ms=1000")
@@ -45,13 +47,14 @@ def test_a_fetch_among_2000_mirrors_allocates_at_most_twice_as_much_as_among_20(
         with RawClient(source.broker) as writer, RawClient(standby.broker) as reader:
             producer = Producer(writer)
             narrow = per_record(producer, reader)
-            wait(source.admin.create_topics([NewTopic("idle", 1_980)]))
+            wait(source.admin.create_topics([NewTopic("idle", IDLE_PARTITIONS)]))
             eventually(lambda: "idle" in chronik.run("topic", "list").stdout, "idle is mirrored")
             wide = per_record(producer, reader)
     finally:
         assert standby.broker.stop() == 0, standby.broker.log
-    print(f"\nallocations per record: {narrow} among 20 partitions, {wide} among 2,000")
-    assert 1 <= wide <= 2 * narrow
+    print(f"\nallocations per record: {narrow} among 20 partitions, {wide} with the idle ones")
+    # At most twice as much among 2,000.
+    assert 1 <= wide <= narrow * (1 + IDLE_PARTITIONS / 1_980)
 
 
 def test_a_round_lists_the_groups_of_the_source_once(site):  # noqa: F811

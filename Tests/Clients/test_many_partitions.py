@@ -1,4 +1,4 @@
-"""Ten thousand written partitions on a server that may open 1,024 files."""
+"""More written partitions than the server may open files."""
 
 import os
 import resource
@@ -10,9 +10,12 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from broker import Broker
+from sizes import sized
 
-PARTITIONS = 10_000
-FILES = 1024
+PARTITIONS = sized(600, full=10_000)
+FILES = sized(512, full=1024)
+# Three records in each partition are more than the WAL holds.
+VALUE_BYTES = 6_000_000 // PARTITIONS
 
 
 @pytest.fixture
@@ -23,7 +26,7 @@ def limited(tmp_path, monkeypatch):
         return popen(["prlimit", f"--nofile={FILES}", *command], **options)
 
     monkeypatch.setattr(subprocess, "Popen", with_few_files)
-    # It guards against a hang, and this start opens ten thousand directories.
+    # It guards against a hang, and this start opens a directory for each partition.
     monkeypatch.setattr("broker.START_SECONDS", 300)
     # The WAL is smaller than what is written, so that partitions are flushed under load too.
     broker = Broker(
@@ -35,7 +38,7 @@ def limited(tmp_path, monkeypatch):
 
 
 def value(partition, number):
-    return f"{partition}/{number}/".encode().ljust(600, b".")
+    return f"{partition}/{number}/".encode().ljust(VALUE_BYTES, b".")
 
 
 def write(broker, numbers):
@@ -58,7 +61,7 @@ def read(broker, count):
     consumer.assign([TopicPartition("wide", partition, 0) for partition in range(PARTITIONS)])
     found, most_files = {}, 0
     while len(found) < PARTITIONS * count:
-        messages = consumer.consume(1_000, 120)
+        messages = consumer.consume(PARTITIONS // 10, 120)
         assert messages, f"{len(found)} records were read"
         for message in messages:
             assert message.error() is None
@@ -68,7 +71,7 @@ def read(broker, count):
     return found, most_files
 
 
-def test_ten_thousand_partitions_are_written_and_read_from_their_segments(limited):
+def test_more_partitions_than_open_files_are_written_and_read_from_their_segments(limited):
     assert resource.prlimit(limited.process.pid, resource.RLIMIT_NOFILE) == (FILES, FILES)
     admin = AdminClient({"bootstrap.servers": limited.address})
     admin.create_topics([NewTopic("wide", PARTITIONS, 1)], request_timeout=120)["wide"].result()

@@ -24,6 +24,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 import record_batches
 from broker import Broker
+from kafka_wire import Fields
 from raw_requests import (
     RawClient,
     array,
@@ -37,6 +38,7 @@ from raw_requests import (
     produce,
     string,
 )
+from sizes import sized
 
 MIB = 1 << 20
 CAP = 1024 * MIB
@@ -48,6 +50,7 @@ GROUP_SIZE = 3
 MESSAGE_BYTES, ELEMENTS, RESPONSE_MEMORY = MEMORY // 8, 131_072, MEMORY // 4
 
 BATCH = record_batches.encode(0, [bytes(1_000_000)])
+PRODUCE_BATCH = produce("large", BATCH)
 API_VERSIONS = frame(18, 0, b"")
 names = itertools.count()
 
@@ -91,7 +94,7 @@ class CappedBroker(Broker):
     def append(self, count):
         with RawClient(self) as client:
             for _ in range(count):
-                assert first_partition_error(client.ask(produce("large", BATCH))) == 0
+                assert first_partition_error(client.ask(PRODUCE_BATCH)) == 0
         self.end += count
 
     def stall(self, request):
@@ -148,6 +151,7 @@ def capped(tmp_path):
         while first_partition_error(ask(broker, commit([0], "m" * 4096))) != 0:
             ask(broker, frame(10, 0, string("g")))
             assert time.monotonic() < deadline, "the group has no coordinator"
+            time.sleep(0.02)
         yield broker
     finally:
         for client in broker.stalled:
@@ -192,6 +196,7 @@ def test_a_small_fetch_counts_the_partitions_of_its_session(tmp_path):
         deadline = time.monotonic() + 30
         while (broker.metric("chronik_memory_held_bytes") > count * 256) != is_counted:
             assert time.monotonic() < deadline
+            time.sleep(0.02)
 
     opening = session_fetch(from_start("empty", range(count)), min_bytes=1, max_bytes=MIB)
     broker = CappedBroker(tmp_path / "data").start()
@@ -283,7 +288,8 @@ def repeated_partition(broker):
 def large_responses_that_nobody_reads(broker):
     request = unknown_topics(500)
     with contextlib.ExitStack() as clients:
-        for _ in range(80):
+        # Sixteen of these responses are twice the bound below.
+        for _ in range(sized(16, full=80)):
             clients.enter_context(RawClient(broker, receive_buffer=4096)).socket.sendall(request)
             assert broker.metric("chronik_memory_response_bytes") < RESPONSE_MEMORY * 2
 
@@ -291,7 +297,8 @@ def large_responses_that_nobody_reads(broker):
 def large_fetches_that_wait(broker):
     request = fetch("large", broker.end, range(100_000), wait_ms=2**31 - 1, min_bytes=1)
     with contextlib.ExitStack() as clients:
-        for _ in range(20):
+        # Each counts as 51 MB, so four exhaust the memory for requests.
+        for _ in range(sized(8, full=20)):
             clients.enter_context(RawClient(broker)).socket.sendall(request)
         check_others_are_served(broker)
 
@@ -309,6 +316,7 @@ def connections(broker):
     deadline = time.monotonic() + 60
     while broker.metric("chronik_connections") > READERS + 10:
         assert time.monotonic() < deadline, "closed connections keep their places"
+        time.sleep(0.02)
 
 
 def requests_in_progress(broker):
@@ -321,7 +329,7 @@ def bytes_in_progress(broker):
     """They are also more than the write-ahead log holds."""
     with RawClient(broker) as client:
         for _ in range(300):
-            client.socket.sendall(produce("large", BATCH))
+            client.socket.sendall(PRODUCE_BATCH)
         assert [first_partition_error(client.receive()) for _ in range(300)] == [0] * 300
 
 
@@ -364,10 +372,11 @@ def topic_name(broker):
 
 def pipelined(broker, requests):
     """Their responses; a few are in flight at a time, so that the responses are read."""
-    with RawClient(broker) as client:
+    with RawClient(broker) as client, client.socket.makefile("rb") as stream:
         while window := list(itertools.islice(requests, 200)):
             client.socket.sendall(b"".join(window))
-            yield from [client.receive() for _ in window]
+            for _ in window:
+                yield Fields(stream.read(int.from_bytes(stream.read(4), "big"))[4:])
 
 
 def join_request(group, metadata=b""):

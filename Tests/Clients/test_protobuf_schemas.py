@@ -12,6 +12,7 @@ from google.protobuf.descriptor import FieldDescriptor as Field
 from grpc_tools import protoc
 
 from schema_probe import ask, schema
+from sizes import sized
 
 SCALARS = [
     *["int32", "int64", "uint32", "uint64", "sint32", "sint64", "bool", "string"],
@@ -189,7 +190,7 @@ def indexes(descriptor):
 def test_seeded_records_decode_and_encode_as_in_the_python_library(compiled):
     pool, text, descriptor = compiled
     records, decodes = [], []
-    for seed in range(100):
+    for seed in range(sized(30, full=100)):
         rng = random.Random(seed)
         message = new(pool, rng.choice(["shop.All"] * 8 + ["shop.First", "shop.All.Inner"]))
         data = fill(rng, message).SerializeToString()

@@ -21,9 +21,11 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 import round_trip_avro
 import test_protobuf_schemas as library
 from round_trip_protobuf import Files, compiled, index_bytes, split_indexes, written_messages
+from sizes import sized
 from test_command_schemas import broker, chronik, content  # noqa: F401
 
-SEEDS = range(*map(int, os.environ.get("CHRONIK_SCHEMA_SEEDS", "0-4").split("-")))
+SEED_RANGE = os.environ.get("CHRONIK_SCHEMA_SEEDS", sized("0-2", full="0-4"))
+SEEDS = range(*map(int, SEED_RANGE.split("-")))
 
 
 class Topic:
