@@ -1,3 +1,4 @@
+import gc
 import itertools
 
 import pytest
@@ -5,6 +6,17 @@ import pytest
 from broker import Broker
 
 names = itertools.count(1)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Every worker imports every file. The garbage collector need never scan what that makes."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture(scope="module")

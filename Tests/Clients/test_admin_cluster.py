@@ -24,6 +24,7 @@ def eventually(condition, what, seconds=SECONDS):
     deadline = time.monotonic() + seconds
     pause = threading.Event()
     while True:
+        asked = time.monotonic()
         try:
             found, problem = condition(), None
         except (OSError, KeyError) as error:
@@ -31,7 +32,7 @@ def eventually(condition, what, seconds=SECONDS):
         if found:
             return found
         assert time.monotonic() < deadline, f"not within {seconds} s: {what} ({problem})"
-        pause.wait(0.01)
+        pause.wait(min(0.02 + 10 * (time.monotonic() - asked), 0.5))
 
 
 class Node:

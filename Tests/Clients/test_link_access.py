@@ -19,15 +19,9 @@ from botocore.credentials import Credentials
 from broker import Broker
 from command import Chronik
 from oidc_provider import Handler, Provider
+from waiting import eventually
 
 SECONDS = 60
-
-
-def eventually(condition, what):
-    deadline = time.monotonic() + SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {SECONDS} s: {what}"
-        time.sleep(0.05)
 
 
 def write(path, properties):

@@ -8,11 +8,11 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 import share_groups
 from broker import Broker
-from cluster import eventually
 from command import Chronik
 from console_api import Caller
 from share_groups import REJECT, SECONDS, share_consumer, work
 from test_link_access import site, write  # noqa: F401
+from waiting import eventually
 
 TARGET = "errors.deadletterqueue.topic.name"
 COPIES = "errors.deadletterqueue.copy.record.enable"

@@ -1,5 +1,6 @@
 """The records inside batches, with payloads from other implementations of the codecs."""
 
+import functools
 import gzip
 import struct
 import time
@@ -104,6 +105,9 @@ def test_searches_by_time_find_the_record_itself(broker, topic, name):
 @pytest.mark.parametrize("name", ["gzip", "lz4", "zstd", "zstd without a size"])
 def test_a_batch_that_decompresses_past_the_limit_is_refused(broker, topic, name):
     codec, compress = COMPRESSORS[name]
+    if name == "gzip":
+        # The default level takes three times as long.
+        compress = functools.partial(gzip.compress, compresslevel=1)
     create(broker, topic)
     for size, error in [(64 << 20, MESSAGE_TOO_LARGE), (63 << 20, 0)]:
         assert send(broker, topic, batch(codec, 1, compress(records([bytes(size)])))) == error
