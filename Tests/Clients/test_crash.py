@@ -8,8 +8,13 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from cluster import eventually
+from sizes import sized
+
 PARTITIONS = 4
-ROUNDS = int(os.environ.get("CHRONIK_CRASH_ROUNDS", "6"))
+ROUNDS = int(os.environ.get("CHRONIK_CRASH_ROUNDS", sized(2, full=6)))
+RECORDS_PER_ROUND = sized(4_000, full=10_000)
+IN_FLIGHT = 500
 
 
 class Load:
@@ -17,6 +22,7 @@ class Load:
 
     def __init__(self, broker, topic, name, acks, idempotent):
         self.acknowledged = {}
+        self.limit = 0
         self.stopping = threading.Event()
         self.flushed = threading.Event()
         self.topic, self.name = topic, name
@@ -30,7 +36,7 @@ class Load:
                 "reconnect.backoff.max.ms": 200,
             }
         )
-        self.thread = threading.Thread(target=self.run)
+        self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
     def delivered(self, error, message):
@@ -40,6 +46,9 @@ class Load:
     def run(self):
         number = 0
         while not self.stopping.is_set():
+            if number >= self.limit or len(self.producer) >= IN_FLIGHT:
+                self.producer.poll(0.005)
+                continue
             value = f"{self.name}:{number}".encode()
             try:
                 self.producer.produce(
@@ -55,6 +64,22 @@ class Load:
         self.thread.join()
         assert self.producer.flush(90) == 0
         return self.acknowledged
+
+
+def run_until_the_crash(loads, rng):
+    """Returns when every producer is connected, and part of a round's records is acknowledged."""
+    before = {load: len(load.acknowledged) for load in loads}
+
+    def progress():
+        return [len(load.acknowledged) - before[load] for load in loads]
+
+    for load in loads:
+        load.limit += 1
+    eventually(lambda: all(progress()), "every producer is served")
+    for load in loads:
+        load.limit += RECORDS_PER_ROUND
+    count = rng.randrange(len(loads) * RECORDS_PER_ROUND // 2)
+    eventually(lambda: sum(progress()) >= count, f"{count} records are acknowledged")
 
 
 def read_all(broker, topic):
@@ -77,6 +102,7 @@ def read_all(broker, topic):
     return places
 
 
+@pytest.mark.tour("Acknowledged means on disk")
 def test_nothing_acknowledged_is_lost(own_broker, topic):
     seed = int(os.environ.get("CHRONIK_SEED", random.randrange(2**32)))
     print(f"CHRONIK_SEED={seed}")
@@ -90,7 +116,7 @@ def test_nothing_acknowledged_is_lost(own_broker, topic):
         Load(own_broker, topic, "each", "all", False),
     ]
     for _ in range(ROUNDS):
-        threading.Event().wait(rng.uniform(0.05, 0.6))
+        run_until_the_crash(loads, rng)
         own_broker.kill()
         own_broker.start()
     acknowledged = {load.name: load.finish() for load in loads}
