@@ -17,6 +17,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from prometheus_client.parser import text_string_to_metric_families
 
 from broker import ENVIRONMENT, SERVER, Broker
+from sizes import sized
 
 TOKEN = "a-token-of-these-tests"
 SECONDS = 30
@@ -148,6 +149,7 @@ def test_what_is_not_there_or_not_allowed_is_said_in_json(broker):
     assert status == 403
 
 
+@pytest.mark.tour("There is one program to run")
 def test_metrics_are_what_happened(broker, topic):
     make_topic(broker, topic, 1)
     before = metrics(broker)
@@ -216,7 +218,7 @@ def test_whoever_hears_that_it_lives_can_end_it(tmp_path):
     broker = Broker(tmp_path / "data").start()
     assert broker.stop() == 0
     host, port = broker.admin_address.split(":")
-    for _ in range(12):
+    for _ in range(sized(4, full=12)):
         broker.launch()
         while broker.process.poll() is None:
             try:

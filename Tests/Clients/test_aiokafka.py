@@ -6,7 +6,16 @@ import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 
 
-@pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.parametrize(
+    "codec",
+    [
+        None,
+        "gzip",
+        "snappy",
+        pytest.param("lz4", marks=pytest.mark.tour("Your Kafka clients work")),
+        "zstd",
+    ],
+)
 def test_idempotent_produce_and_group_consume(broker, topic, codec):
     async def scenario():
         producer = AIOKafkaProducer(

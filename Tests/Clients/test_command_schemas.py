@@ -54,6 +54,7 @@ def records(chronik, topic, *options):
     return [json.loads(line) for line in printed.split("\n")[:-1]]
 
 
+@pytest.mark.tour("There is one program to run")
 def test_a_subject_is_registered_checked_compared_and_deleted(chronik, tmp_path):
     subject = "shop/orders %2f-value"
     (tmp_path / "order.avsc").write_text(order(ID), encoding="utf-16")

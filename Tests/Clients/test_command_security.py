@@ -115,6 +115,7 @@ def test_a_user_logs_in_with_the_newest_password_until_deleted(secured, chronik,
     assert "zoë" not in chronik.run("user", "list").stdout
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_the_shorthands_let_real_clients_produce_and_consume(secured, chronik):
     create_user(secured, "app")
     names = ["--principal", "app", "--topic", "app.", "--prefix"]
@@ -154,6 +155,7 @@ def test_revoking_removes_only_what_is_named(secured, chronik):
     assert acls_of(secured, "bob") == {("a", "LITERAL", "WRITE", "DENY")}
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_a_user_who_lacks_rights_gets_what_is_allowed_and_the_remedy(secured, chronik):
     guest = create_user(secured, "guest")
     chronik.run("topic", "create", "public", "private")

@@ -58,6 +58,7 @@ def wait_for(condition):
     deadline = time.monotonic() + SECONDS
     while not condition():
         assert time.monotonic() < deadline
+        time.sleep(0.1)
 
 
 def hints(done):
@@ -76,6 +77,7 @@ def positions(chronik, group):
     return [row["committed"] for row in chronik.json("group", "describe", group)["offsets"]]
 
 
+@pytest.mark.tour("Mistakes can be undone for a day")
 def test_a_deleted_topic_is_listed_and_returns(chronik):
     fill(chronik, "orders")
     done = chronik.run("topic", "delete", "orders", "--yes")
@@ -107,6 +109,7 @@ def test_an_earlier_topic_of_a_name_is_chosen_by_its_act(chronik):
     assert (read(chronik, "once"), read(chronik, "twice")) == ("first\n", "second\n")
 
 
+@pytest.mark.tour("Mistakes can be undone for a day")
 def test_deleted_records_and_shortened_retention_print_their_undo(chronik):
     fill(chronik, "cut")
     done = chronik.run("topic", "truncate", "cut", "--before-offset", 2, "--yes")
@@ -176,6 +179,7 @@ def test_an_incomplete_undo_needs_its_own_acceptance(node, chronik):
     assert chronik.json("config", "get", "-t", "lossy", "cleanup.policy")[0]["value"] == "delete"
 
 
+@pytest.mark.tour("Mistakes can be undone for a day")
 def test_a_reset_and_a_deleted_group_print_their_undo(chronik):
     group = "it's é"
     fill(chronik, "jobs")

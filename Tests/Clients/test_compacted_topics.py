@@ -124,7 +124,13 @@ def through_aiokafka(address, end):
 
 
 @pytest.mark.parametrize(
-    "read", [through_kcat, through_confluent_kafka, through_kafka_python, through_aiokafka]
+    "read",
+    [
+        through_kcat,
+        pytest.param(through_confluent_kafka, marks=pytest.mark.tour("Your Kafka clients work")),
+        through_kafka_python,
+        through_aiokafka,
+    ],
 )
 def test_a_client_reads_a_cleaned_topic_to_its_end(broker, cleaned, read):
     survivors, end = cleaned

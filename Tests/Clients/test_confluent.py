@@ -68,7 +68,16 @@ def read(consumers, count, seconds=60):
     raise AssertionError(f"{len(found)} of {count} records")
 
 
-@pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.parametrize(
+    "codec",
+    [
+        "none",
+        "gzip",
+        "snappy",
+        "lz4",
+        pytest.param("zstd", marks=pytest.mark.tour("Your Kafka clients work")),
+    ],
+)
 def test_idempotent_produce_and_consume(broker, topic, codec):
     create(broker, topic, 3)
     sent = [(f"k{n}".encode(), f"v{n}".encode()) for n in range(2000)]
@@ -81,7 +90,13 @@ def test_idempotent_produce_and_consume(broker, topic, codec):
     one.close()
 
 
-@pytest.mark.parametrize("strategy", ["range", "cooperative-sticky"])
+@pytest.mark.parametrize(
+    "strategy",
+    [
+        pytest.param("range", marks=pytest.mark.tour("Your Kafka clients work")),
+        "cooperative-sticky",
+    ],
+)
 def test_two_members_share_and_hand_over(broker, topic, strategy):
     create(broker, topic, 4)
     config = {"partition.assignment.strategy": strategy}
@@ -112,6 +127,7 @@ def test_two_members_share_and_hand_over(broker, topic, strategy):
     second.close()
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_committed_offsets_and_records_survive_a_restart(own_broker, topic):
     create(own_broker, topic, 2)
     produce(own_broker, topic, [(f"{n}".encode(), f"{n}".encode()) for n in range(100)])
@@ -146,6 +162,7 @@ def test_admin_topics_partitions_and_configs(broker, topic):
     assert topic not in client.list_topics().topics
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_admin_offsets_and_records(broker, topic):
     client = admin(broker)
     create(broker, topic)

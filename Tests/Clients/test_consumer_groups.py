@@ -113,7 +113,10 @@ def group(broker, admin, topic):
             stack.callback(consumer.close)
 
 
-@pytest.mark.parametrize("assignor", ["uniform", "range"])
+@pytest.mark.parametrize(
+    "assignor",
+    [pytest.param("uniform", marks=pytest.mark.tour("Your Kafka clients work")), "range"],
+)
 def test_members_share_the_partitions_and_commit(broker, admin, group, topic, assignor):
     config = {"group.remote.assignor": assignor}
     first = group.join([topic], **config)

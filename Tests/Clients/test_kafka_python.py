@@ -6,7 +6,16 @@ import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 
-@pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.parametrize(
+    "codec",
+    [
+        None,
+        pytest.param("gzip", marks=pytest.mark.tour("Your Kafka clients work")),
+        "snappy",
+        "lz4",
+        "zstd",
+    ],
+)
 def test_produce_and_consume(broker, topic, codec):
     producer = KafkaProducer(bootstrap_servers=broker.address, compression_type=codec, acks="all")
     sent = [(f"k{n}".encode(), f"v{n}".encode(), [("h", b"1")]) for n in range(500)]
@@ -28,6 +37,7 @@ def test_produce_and_consume(broker, topic, codec):
     assert found == sent
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_group_commits_and_resumes(broker, topic):
     producer = KafkaProducer(bootstrap_servers=broker.address)
     for n in range(30):
@@ -58,6 +68,7 @@ def test_group_commits_and_resumes(broker, topic):
     producer.close()
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_offsets_for_times(broker, topic):
     producer = KafkaProducer(bootstrap_servers=broker.address)
     start = int(time.time() * 1000)

@@ -35,6 +35,7 @@ def test_every_codec_comes_back_as_it_was_sent(broker, topic, codec):
     assert kcat(broker, "-C", "-t", topic, "-o", "beginning", "-e", "-q") == lines
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_keys_headers_and_offsets(broker, topic):
     kcat(broker, "-P", "-t", topic, "-K", ":", "-H", "colour=blue", stdin="a:1\nb:2\n")
     out = kcat(broker, "-C", "-t", topic, "-o", "beginning", "-e", "-q", "-f", "%o %k %s %h\n")
@@ -49,6 +50,7 @@ def test_offsets_by_time(broker, topic):
     assert "offset 2" in out
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_a_group_resumes_where_it_committed(broker, topic):
     kcat(broker, "-P", "-t", topic, stdin="1\n2\n3\n")
     first = kcat(broker, "-G", f"g-{topic}", "-e", "-q", "-X", "auto.offset.reset=earliest", topic)

@@ -141,6 +141,7 @@ def rejoin(primary, name):
     }
 
 
+@pytest.mark.tour("You can move in without changing an offset")
 def test_a_link_follows_is_promoted_and_is_reversed(site):
     old, new = site("log.retention.ms=-1"), site()
     old.create("orders")

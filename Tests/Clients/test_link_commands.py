@@ -63,6 +63,7 @@ def sites(tmp_path_factory):
     assert [site.broker.stop() for site in pair] == [0, 0]
 
 
+@pytest.mark.tour("You can move in without changing an offset")
 def test_a_difference_stops_the_cut_over_before_the_fence_until_it_is_accepted(sites):
     old, new = sites
     for topic in ("left-a", "left-gone", "left-z"):

@@ -39,6 +39,23 @@ def test_the_index_lists_every_decision_by_its_title():
     assert listed == [(path.read_text().split("\n")[0][2:], path.name) for path in records]
 
 
+def test_the_tour_shows_every_claim_of_the_readme_and_names_no_other():
+    readme = (ROOT / "README.md").read_text()
+    bullets = readme.split("\n## Why Chronik\n")[1].split("\n## ")[0]
+    claims = {
+        re.sub(r"\[(.+?)\]\(.+?\)", r"\1", bold).rstrip(".,:")
+        for bold in re.findall(r"^- \*\*(.+?)\*\*", bullets, re.M)
+    }
+    headings = set(re.findall(r"^#+ (.+)$", readme, re.M))
+    named = {
+        claim
+        for path in ROOT.glob("Tests/*/test_*.py")
+        for claim in re.findall(r'mark\.tour\(\s*"(.+?)"', path.read_text())
+    }
+    assert claims and claims - named == set()
+    assert named - claims - headings == set()
+
+
 BENCHMARKS = "docs/reference/benchmarks.md"
 
 

@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from kafka import KafkaProducer
 
@@ -22,6 +23,7 @@ def set_quota(broker, client_id, key, value):
     assert response[8:14] == pack("ih", 1, 0), response
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_librdkafka_reports_its_throttle_time(broker, topic):
     set_quota(broker, topic, "producer_byte_rate", 10)
     throttles = []

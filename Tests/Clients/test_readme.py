@@ -36,7 +36,14 @@ def test_examples_with_schemas_run_and_print_what_is_shown(section, tmp_path):
         assert broker.stop() == 0, broker.read_log()
 
 
-@pytest.mark.parametrize("section", manual.sections(manual.BROKER))
+def in_the_tour_if_of_the_readme(section):
+    page, _, heading = section.partition("#")
+    return pytest.param(section, marks=[pytest.mark.tour(heading)] if page == "README.md" else [])
+
+
+@pytest.mark.parametrize(
+    "section", list(map(in_the_tour_if_of_the_readme, manual.sections(manual.BROKER)))
+)
 def test_examples_run_and_print_what_is_shown(broker, section, tmp_path):
     manual.run_section(
         section,

@@ -41,6 +41,7 @@ def until(condition, step):
     while not condition():
         assert time.monotonic() < deadline
         step()
+        time.sleep(0.05)
 
 
 def renewals(broker):
@@ -62,6 +63,7 @@ def kcat(address, mechanism, password=PASSWORD):
 
 
 # Scenario 46: the librdkafka of Debian's kcat repeats its nonce (librdkafka #4895, kcat #462).
+@pytest.mark.tour("Your Kafka clients work")
 def test_kcat_logs_in_with_scram(secured):
     for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
         listed = subprocess.run(kcat(secured.address, mechanism), capture_output=True, text=True)

@@ -112,6 +112,7 @@ def test_a_group_starts_at_the_end_and_accepts_implicitly(broker, topic):
     queue.wait_settled(6)
 
 
+@pytest.mark.tour("A topic can be a work queue")
 def test_rejected_and_exhausted_records_become_dead_letters(broker, topic):
     letters = f"dlq.{topic}"
     make_topic(broker, letters, config=DEAD_LETTER_TOPIC)
@@ -186,6 +187,7 @@ def test_the_isolation_level_decides_about_aborted_records(broker, topic, isolat
         assert counts(work(consumer, len(expected))) == [(offset, 1) for offset in expected]
 
 
+@pytest.mark.tour("A topic can be a work queue")
 def test_records_wait_for_their_delay_their_header_and_their_back_off(broker, topic):
     queue = Queue(
         broker,
@@ -214,6 +216,7 @@ def test_records_wait_for_their_delay_their_header_and_their_back_off(broker, to
     assert found[0, 1][1] * 1000 >= due
 
 
+@pytest.mark.tour("A topic can be a work queue")
 def test_a_key_waits_for_its_earlier_record_and_other_keys_do_not(broker, topic):
     queue = Queue(broker, topic, {"share.ordering": "key"})
     queue.send([b"first"], [b"a"])

@@ -82,6 +82,7 @@ def logged(broker, text):
     return [line for line in broker.log.splitlines() if text in line]
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_records_come_back_as_they_were_sent(start, root, topic):
     broker = start("memory.bytes=64MiB")
     settings = {

@@ -63,6 +63,7 @@ def wait_stable(broker, topic, offset):
                f"the last stable offset is {offset}", SECONDS)
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_read_committed_skips_aborted_records_and_stops_at_open_ones_across_a_crash(
     own_broker, topic
 ):
@@ -90,6 +91,7 @@ def test_read_committed_skips_aborted_records_and_stops_at_open_ones_across_a_cr
     assert read(broker, topic) == ["committed", "open"]
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_a_successor_aborts_the_open_transaction_and_fences_its_producer(broker, topic):
     create(broker, topic)
     zombie = make_producer(broker, topic)
@@ -111,7 +113,10 @@ def test_a_timeout_above_the_limit_is_refused(broker, topic):
     assert raised.value.args[0].code() == KafkaError.INVALID_TRANSACTION_TIMEOUT
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize(
+    "protocol",
+    [pytest.param("classic", marks=pytest.mark.tour("Your Kafka clients work")), "consumer"],
+)
 def test_the_offsets_of_a_member_commit_and_abort_with_their_transaction(broker, topic, protocol):
     create(broker, topic)
     consumer = make_consumer(broker, topic, **{"group.protocol": protocol})

@@ -30,6 +30,7 @@ def ask(host, port, path, body=None, **headers):
     return response.status, response.read().decode()
 
 
+@pytest.mark.tour("There is one program to run")
 def test_it_serves_clients_console_and_registry_and_keeps_its_guards(start, tmp_path):
     # An address of its own, so that the usual ports are free.
     host = f"127.{random.randrange(1, 250)}.{random.randrange(250)}.{random.randrange(2, 250)}"
