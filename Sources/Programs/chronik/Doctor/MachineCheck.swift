@@ -52,6 +52,7 @@ enum MachineCheck {
             "free space",
             "\(Cell.size(free).text) of \(Cell.size(total).text)",
             remedy: "grow the disk, or lower retention.ms or retention.bytes of the largest topics"
+                + " and free their space with 'chronik undo purge --topic TOPIC', which is final"
         )
     }
 
