@@ -160,8 +160,10 @@ extension CommandPath {
     /// The options that help lists, each name once.
     fileprivate var listedOptions: [ParameterSpec] {
         var seen: Set<String> = []
-        return commands.reversed()
-            .flatMap { $0.ownOptions + $0.sections.filter { !$0.isHidden }.flatMap(\.parameters) }
-            .filter { seen.insert($0.name).inserted }
+        let options = commands.reversed().flatMap { command -> [ParameterSpec] in
+            let listed = command.sections.filter { !$0.isHidden }
+            return command.ownOptions + listed.flatMap(\.parameters)
+        }
+        return options.filter { seen.insert($0.name).inserted }
     }
 }

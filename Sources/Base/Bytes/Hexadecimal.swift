@@ -3,8 +3,9 @@ extension [UInt8] {
     package init?(hexadecimal text: some Collection<UInt8>) {
         let digits = text.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
         guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
-        self = stride(from: 0, to: digits.count, by: 2).map {
-            UInt8(digits[$0] << 4 | digits[$0 + 1])
+        self = stride(from: 0, to: digits.count, by: 2).map { (index: Int) in
+            let (high, low) = (digits[index], digits[index + 1])
+            return UInt8(high << 4 | low)
         }
     }
 

@@ -46,8 +46,8 @@ final class SchemaIndex {
         in state: RegistryState
     ) throws(RegistryError) -> [StoredVersion] {
         if let job = nextJob(for: subject, in: state) { throw need(job) }
-        return Set(fingerprints.flatMap { byFingerprint[$0] ?? [] })
-            .filter { $0.subject == subject ?? $0.subject }.sorted().compactMap { state[$0] }
+        let alike = Set(fingerprints.flatMap { byFingerprint[$0] ?? [] })
+        return alike.filter { $0.subject == subject ?? $0.subject }.sorted().compactMap { state[$0] }
     }
 
     // MARK: Sources

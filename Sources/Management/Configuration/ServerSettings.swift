@@ -5,7 +5,7 @@ import ServerDefaults
 ///
 /// A setting that Kafka has too keeps Kafka's key.
 package enum ServerSettings {
-    package static let groups =
+    package static let groups: [SettingGroup] =
         [place] + clusterGroups + [
             log, machine, connections, TLSOptions.settings, SaslOptions.settings,
             OIDCOptions.settings,

@@ -80,8 +80,10 @@ final class Certificate {
 
     private static func address(_ bytes: UnsafeBufferPointer<UInt8>) -> String {
         if bytes.count == 4 { return bytes.map { "\($0)" }.joined(separator: ".") }
-        return stride(from: 0, to: bytes.count - 1, by: 2)
-            .map { String(UInt16(bytes[$0]) << 8 | UInt16(bytes[$0 + 1]), radix: 16) }
-            .joined(separator: ":")
+        let groups = stride(from: 0, to: bytes.count - 1, by: 2).map { (index: Int) in
+            let (high, low) = (UInt16(bytes[index]), UInt16(bytes[index + 1]))
+            return String(high << 8 | low, radix: 16)
+        }
+        return groups.joined(separator: ":")
     }
 }

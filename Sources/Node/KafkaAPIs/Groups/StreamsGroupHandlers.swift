@@ -114,9 +114,10 @@ struct StreamsGroupDescribeHandler: RequestHandler {
 
 extension StreamsGroupDescribeResponse.DescribedGroup {
     fileprivate var topics: [String] {
-        (topology?.subtopologies ?? []).flatMap {
-            $0.sourceTopics + $0.repartitionSinkTopics
-                + ($0.repartitionSourceTopics + $0.stateChangelogTopics).map(\.name)
+        (topology?.subtopologies ?? []).flatMap { subtopology -> [String] in
+            let created = subtopology.repartitionSourceTopics + subtopology.stateChangelogTopics
+            let names: [String] = created.map(\.name)
+            return subtopology.sourceTopics + subtopology.repartitionSinkTopics + names
         }
     }
 }
@@ -137,9 +138,10 @@ extension Access {
 /// An internal topic is created only for a member that may create it; the handler sees to that.
 extension StreamsGroupHeartbeatRequest: AuthorizedRequest {
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
-        let topics = (topology?.subtopologies ?? []).flatMap {
-            $0.sourceTopics + $0.repartitionSinkTopics
-                + ($0.repartitionSourceTopics + $0.stateChangelogTopics).map(\.name)
+        let topics = (topology?.subtopologies ?? []).flatMap { subtopology -> [String] in
+            let created = subtopology.repartitionSourceTopics + subtopology.stateChangelogTopics
+            let names: [String] = created.map(\.name)
+            return subtopology.sourceTopics + subtopology.repartitionSinkTopics + names
         }
         let denial =
             access.denial(of: .read, on: .group(groupId)) ?? access.denial(ofDescribing: topics)

@@ -59,7 +59,8 @@ struct CutOver: Sendable {
         let ends = if let early { await early.value } else { await lastLook() }
         try await follower.comparison.finish(promotion, of: topics, in: context)
         // One id that is out of range must not hide the others.
-        let highest = reports.values.map(\.highestProducerID).filter { $0 < 1 << 60 }.max() ?? -1
+        let limit: Int64 = 1 << 60
+        let highest = reports.values.map(\.highestProducerID).filter { $0 < limit }.max() ?? -1
         if highest >= 0 { try await context.write(.link(.raiseProducerIDs(above: highest))) }
         let time = context.loop.clock.wallMilliseconds
         try await context.transition(topics) {

@@ -52,7 +52,9 @@ struct ClusterPages {
             time,
             samples in
             func slowest(_ part: (NodeActivity.Sample) -> Int64) -> JSONValue {
-                .rounded(samples.map(part).filter { $0 >= 0 }.max().map { Double($0) / 1_000 })
+                let known: [Int64] = samples.map(part).filter { $0 >= 0 }
+                let milliseconds: Double? = known.max().map { Double($0) / 1_000 }
+                return .rounded(milliseconds)
             }
             return .object([
                 "time_ms": .integer(time), "bytes_in_per_second": rate(samples, \.bytesIn),

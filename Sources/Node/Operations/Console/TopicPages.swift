@@ -125,11 +125,13 @@ struct TopicPages {
         return await client.worker.run { [client] in
             let rows = selected.map { topic in
                 let leaders = topic.partitionIDs.compactMap { found[$0]?.leader }
+                let local = leaders.map(\.localBytes).reduce(0, &+)
+                let remote = leaders.map(\.remoteBytes).reduce(0, &+)
+                let pending = leaders.map(\.pendingBytes).reduce(0, &+)
                 return JSONValue.object([
                     "name": .string(topic.name), "partitions": .integer(topic.partitions.count),
-                    "local_bytes": .integer(leaders.reduce(0) { $0 &+ $1.localBytes }),
-                    "remote_bytes": .integer(leaders.reduce(0) { $0 &+ $1.remoteBytes }),
-                    "pending_bytes": .integer(leaders.reduce(0) { $0 &+ $1.pendingBytes }),
+                    "local_bytes": .integer(local), "remote_bytes": .integer(remote),
+                    "pending_bytes": .integer(pending),
                 ])
             }
             return .object([

@@ -39,9 +39,8 @@ struct TransactionPage {
         for case (let asked, .failure) in described { missing.insert(asked.key) }
         return await client.worker.run { [missing] in
             // An id that has expired or moved since the list has an error.
-            let found = described.flatMap { (try? $0.result.get()) ?? [] }.filter {
-                $0.errorCode == 0
-            }
+            let responses = described.compactMap { try? $0.result.get() }
+            let found = responses.joined().filter { $0.errorCode == 0 }
             let byID = Dictionary(found.map { ($0.transactionalId, $0) }) { first, _ in first }
             let rows = selected.compactMap { listed in
                 byID[listed.id].map { Self.json($0, on: listed.node) }

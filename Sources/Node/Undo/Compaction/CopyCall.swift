@@ -39,7 +39,7 @@ struct CopyReport: Sendable, BinaryCodable {
     var isFinished = false
     var records = ByteSlice()
 
-    static let layout = Layout(
+    static let layout = Layout<Self>(
         Self.init,
         fields: Field(\.start, as: .standard.nonNegative),
         Field(\.visibleStart),
@@ -50,7 +50,7 @@ struct CopyReport: Sendable, BinaryCodable {
         Field(\.records, as: .rest)
     )
     .require(
-        { $0.start <= $0.visibleStart && $0.visibleStart <= $0.end },
+        { (part: Self) in part.start <= part.visibleStart && part.visibleStart <= part.end },
         else: { .invalidLength($0.start) }
     )
 }

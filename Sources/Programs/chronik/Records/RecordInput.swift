@@ -23,7 +23,7 @@ struct RecordInput {
                 "", "_encoding", "_decoded", "_schema_id", "_schema_guid", "_schema_context",
                 "_message", "_error", "_warning",
             ]
-            .flatMap { ["key" + $0, "value" + $0] }
+            .flatMap { ["key\($0)", "value\($0)"] }
     )
 
     let form: Form
