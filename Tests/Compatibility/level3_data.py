@@ -85,7 +85,9 @@ class Level3Nodes(SecuredNodes):
 
     def reconnect(self):
         """The source has another port in each run."""
-        self.run(f"link alter {LINK} --from {self.source.address}")
+        words = ["link", "alter", LINK, "--from", self.source.address]
+        # It fails while the metadata changes its leader.
+        eventually(lambda: self.chronik.run(*words, code=None).returncode == 0, "it is altered")
 
     def wait_mirrored(self, topic):
         read = f"consume {topic} --template {TEMPLATE}"

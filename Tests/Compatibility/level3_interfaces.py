@@ -103,6 +103,18 @@ def registry_routes(nodes, requests, subject):
     return lines
 
 
+def output(nodes, line):
+    if not line.startswith(("group list", "group describe", "group lag")):
+        return nodes.run(line)
+
+    # These change nothing, and fail while a partition moves to its first replica after the start.
+    def succeeded():
+        done = nodes.chronik.run(*line.split(), code=None)
+        return done.returncode == 0 and done.stdout
+
+    return eventually(succeeded, f"`{line}` succeeds")
+
+
 def command_results(nodes, calls):
     schema = nodes.folder / "order.avsc"
     schema.write_text(registry.fixed("Order")["schema"])
@@ -110,7 +122,7 @@ def command_results(nodes, calls):
     for call in map(str.strip, calls.strip().splitlines()):
         line = call.format(source=nodes.source.address, schema=schema)
         line += "".join(f" --accept {one}" for one in ACCEPTED.get(" ".join(call.split()[:2]), []))
-        for result in nodes.run(f"{line} --format json").splitlines():
+        for result in output(nodes, f"{line} --format json").splitlines():
             lines |= {f"{call}: {field}" for field in json_fields(json.loads(result))}
         nodes.wait_for_metadata()
     return {line for line in lines if "--wait" in line or not MAY_BE_NULL.fullmatch(line)}
