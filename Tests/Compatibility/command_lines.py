@@ -11,6 +11,7 @@ import tempfile
 
 from broker import ENVIRONMENT, SERVER
 from releases import QUICK_BUILD
+from sizes import sized
 
 # Under what the settings of a cluster are tried; a tried setting replaces its line.
 CLUSTER = {"node.id": "1", "raft.addr": "127.0.0.1:1", "peers": "2@127.0.0.1:2,3@127.0.0.1:3"}
@@ -262,10 +263,11 @@ def effects_together(batch):
 
 
 def broken_settings(recorded):
-    """Starting the server is dear, so only the calls that do not pass in a batch run alone."""
+    """Starting the server is dear, so in the gates a call that passes in a batch is done."""
     lines = {line: re.fullmatch(r"(.*) -> (\S+) = (.*)", line).groups() for line in recorded}
     together = {}
-    for effects in in_parallel(effects_together, batches(v[:2] for v in lines.values())).values():
+    tried_together = sized(batches(v[:2] for v in lines.values()), full=[])
+    for effects in in_parallel(effects_together, tried_together).values():
         together |= effects
 
     def change(line):
@@ -301,7 +303,7 @@ def takes_flag(name, command, flag=None):
     if refusal(name, "nonesuch", of=command) in wrong_call(name, command).stderr:
         return False
     # The help is made from the parser's table, but may leave old spellings out.
-    if flag is None or flag in flags_in_help(name, command):
+    if flag is None or flag in sized(flags_in_help(name, command), full=[]):
         return True
     done = wrong_call(name, command, flag)
     # One that prints help or a version does so whatever follows it.
