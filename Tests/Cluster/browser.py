@@ -21,6 +21,12 @@ ARGUMENTS = [
     "--disable-background-networking", "--disable-component-update", "--disable-sync",
     "--no-first-run", "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+    # Chromium's own interface and spare processes would double the cost of its start.
+    "--disable-extensions", "--disable-software-rasterizer",
+    "--disable-features=InitialWebUI,PreloadTopChromeWebUI,SpareRendererForSitePerProcess,"
+    "WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIOmniboxPopup,WebUIReloadButton",
+    # An animation has the processor draw 60 frames a second.
+    "--force-prefers-reduced-motion", "--disable-smooth-scrolling",
 ]
 CONTROLS = "a, button, input, select, textarea, [tabindex='0']"
 # A control's name, as a screen reader would say it.

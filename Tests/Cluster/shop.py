@@ -56,13 +56,14 @@ def event(topic, number):
 
 
 class Shop(SecuredCluster):
-    def __init__(self, directory, bucket, records_per_second=100):
+    def __init__(self, directory, bucket, records_per_second=100, period=0.1):
+        """It sends records once in `period` seconds, and uploads them once in ten periods."""
         super().__init__(directory)
         self.token = secrets.token_hex(16)
         (directory / "token").write_text(self.token)
         self.options += ["--admin-token-file", str(directory / "token"), *bucket.options()]
-        self.options += as_options(["object.store.upload.interval.ms=1000"])
-        self.records_per_second = records_per_second
+        self.options += as_options([f"object.store.upload.interval.ms={int(period * 10_000)}"])
+        self.records_per_second, self.period = records_per_second, period
         self.stopping = threading.Event()
         self.background = ThreadPoolExecutor(1)
         self.traffic = None
@@ -129,7 +130,7 @@ class Shop(SecuredCluster):
         producer = self.client(Producer, {"client.id": "storefront"})
         topics = [topic for topic, (_, _, share) in TOPICS.items() for _ in range(share)]
         numbers, last = itertools.count(1), time.monotonic()
-        while not self.stopping.wait(0.1):
+        while not self.stopping.wait(self.period):
             now = time.monotonic()
             swell = 1 + 0.3 * math.sin(now / 23) + 0.12 * math.sin(now / 5)
             count, last = int(self.records_per_second * swell * min(now - last, 1)), now

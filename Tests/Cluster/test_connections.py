@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ScramCredentialInfo, ScramMechanism
 from confluent_kafka.admin import UserScramCredentialUpsertion as Upsertion
 
-from browser import Browser, inspect
+from browser import inspect
 from certificates import Authority
 from cluster import SECONDS, TOKEN, Cluster, eventually
 from command import Chronik
@@ -262,7 +262,7 @@ def test_below_feature_level_4_the_other_nodes_are_named(cluster_factory):
     assert "below feature level 4" in found["nodes"][1]["error"]
 
 
-def test_the_console_lists_connections_and_names_a_missing_node(site, connect, tmp_path):
+def test_the_console_lists_connections_and_names_a_missing_node(site, connect, browser):
     """It comes last, as it ends node 3."""
     member = connect(site.node(2).sasl, "billing-1")
     member.log_in("admin")
@@ -270,41 +270,42 @@ def test_the_console_lists_connections_and_names_a_missing_node(site, connect, t
     connect(site.node(3).open, HOSTILE).send()
     producer = Producer({"bootstrap.servers": site.node(1).open, "client.id": "till-1"})
     producer.list_topics(timeout=SECONDS)
-    with contextlib.closing(Browser(tmp_path)) as browser:
-        browser.open(site.node(1).admin_address, "clients")
-        browser.wait("billing-1", "Hidden", "Log in as a user", within="main")
-        browser.log_in(site.node(1).admin_address, "admin", "admin-password", "login")
-        browser.go("clients")
-        browser.wait("till-1", "confluent-kafka-python", "onerror", member.address, within="main")
-        assert browser.rows("connections")[0]["Client id"] == "billing-1"
-        assert browser.texts("main img") == []
-        inspect(browser, "connections")
-        del producer
+    browser.open(site.node(1).admin_address, "clients")
+    browser.wait("billing-1", "Hidden", "Log in as a user", within="main")
+    browser.log_in(site.node(1).admin_address, "admin", "admin-password", "login")
+    browser.go("clients")
+    browser.wait("till-1", "confluent-kafka-python", "onerror", member.address, within="main")
+    assert browser.rows("connections")[0]["Client id"] == "billing-1"
+    assert browser.texts("main img") == []
+    inspect(browser, "connections")
+    del producer
 
-        browser.click("Throughput")
-        browser.until(lambda: browser.rows("connections")[-1]["Client id"] == "billing-1", "order")
-        browser.fill("Search connections", "user:admin")
-        browser.wait_column("connections", "Client id", ["billing-1"])
-        browser.fill("Search connections", "")
-        browser.choose("Node", "Node 3")
-        browser.wait_column("connections", "Node", ["3PLAINTEXT"])
+    browser.click("Throughput")
+    browser.until(lambda: browser.rows("connections")[-1]["Client id"] == "billing-1", "order")
+    browser.fill("Search connections", "user:admin")
+    browser.wait_column("connections", "Client id", ["billing-1"])
+    browser.fill("Search connections", "")
+    browser.choose("Node", "Node 3")
+    browser.wait_column("connections", "Node", ["3PLAINTEXT"])
 
-        for number in range(60):
-            connect(site.node(2).open, f"crowd-{number}").send()
-        browser.choose("Node", "Node 2")
-        browser.wait("61 connections", "Page 1 of 2", within="main")
-        browser.click("Next")
-        browser.until(lambda: len(browser.rows("connections")) == 11, "the second page")
-        browser.click("Metrics")
-        browser.wait("No clients", within="main")
-        browser.click("Connections")
+    for number in range(60):
+        connect(site.node(2).open, f"crowd-{number}").send()
+    browser.choose("Node", "Node 2")
+    browser.wait("61 connections", "Page 1 of 2", within="main")
+    browser.click("Next")
+    browser.until(lambda: len(browser.rows("connections")) == 11, "the second page")
+    browser.click("Metrics")
+    browser.wait("No clients", within="main")
+    browser.click("Connections")
 
-        site.node(3).kill()
-        browser.wait("The connections of node 3 are missing", "billing-1", within="main")
-        inspect(browser, "connections-partial")
-        browser.choose("Node", "Node 3")
-        browser.wait("Connections unknown", within="main")
-        assert browser.errors() == []
+    # The first page has the busiest of the last minute, which the earlier request may have left.
+    member.send(METADATA, 1, pack("i", 0) + bytes(500_000))
+    site.node(3).kill()
+    browser.wait("The connections of node 3 are missing", "billing-1", within="main")
+    inspect(browser, "connections-partial")
+    browser.choose("Node", "Node 3")
+    browser.wait("Connections unknown", within="main")
+    assert browser.errors() == []
 
     done = site.chronik().run("--format", "json", "cluster", "connections", code=1)
     found = json.loads(done.stdout)

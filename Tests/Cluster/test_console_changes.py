@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 from selenium.webdriver import Keys
 
-from browser import Browser, inspect
+from browser import inspect
 from cluster import SECONDS, Cluster, eventually, stand_alone
 from command import Chronik
 from console_api import CHANGES, Caller
@@ -137,14 +137,13 @@ class Office:
 
 
 @pytest.fixture(scope="module")
-def running(tmp_path_factory):
+def running(tmp_path_factory, chromium):
     office = Office(tmp_path_factory.mktemp("office"))
-    browser = Browser(tmp_path_factory.mktemp("chromium"))
     try:
-        office.start(browser)
+        office.start(chromium)
         yield office
     finally:
-        browser.close()
+        chromium.reset()
         is_clean = office.cluster.close()
     assert is_clean and not office.cluster.crashes()
 

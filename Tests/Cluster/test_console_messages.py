@@ -7,7 +7,7 @@ import uuid
 import pytest
 from selenium.webdriver import Keys
 
-from browser import PHONE, SCREENSHOTS, Browser, inspect
+from browser import PHONE, SCREENSHOTS, inspect
 from cluster import eventually
 from test_console_changes import Office
 
@@ -19,14 +19,13 @@ ID = uuid.UUID("123e4567-e89b-12d3-a456-426614174000")
 
 
 @pytest.fixture(scope="module")
-def running(tmp_path_factory):
+def running(tmp_path_factory, chromium):
     office = Office(tmp_path_factory.mktemp("office"))
-    browser = Browser(tmp_path_factory.mktemp("chromium"))
     try:
-        office.start(browser)
+        office.start(chromium)
         yield office
     finally:
-        browser.close()
+        chromium.reset()
         is_clean = office.cluster.close()
     assert is_clean and not office.cluster.crashes()
 

@@ -12,12 +12,13 @@ from selenium.webdriver.common.by import By
 
 import s3_servers
 from broker import ROOT
-from browser import PHONE, SCREENSHOTS, Browser, inspect
+from browser import PHONE, SCREENSHOTS, inspect
 from cluster import SECONDS, stand_alone
 from command import Chronik
 from ports import free_port
 from secured import ADMIN
 from shop import LIMITED, Shop
+from sizes import sized
 
 pytestmark = pytest.mark.xdist_group("console-pages")
 
@@ -42,19 +43,13 @@ PAGES = {
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory, s3_endpoint):
-    shop = Shop(tmp_path_factory.mktemp("shop"), s3_servers.Bucket(s3_endpoint, "console-pages"))
+    shop = Shop(tmp_path_factory.mktemp("shop"), s3_servers.Bucket(s3_endpoint, "console-pages"),
+                records_per_second=sized(20, full=100), period=sized(1, full=0.1))
     try:
         yield shop.start()
     finally:
         is_clean = shop.close()
     assert is_clean and not shop.crashes(), shop.crashes()
-
-
-@pytest.fixture(scope="module")
-def chromium(tmp_path_factory):
-    browser = Browser(tmp_path_factory.mktemp("chromium"))
-    yield browser
-    browser.close()
 
 
 @pytest.fixture
@@ -425,7 +420,8 @@ def test_another_site_cannot_read_write_or_frame_a_session(admin, shop, other_si
     assert_closed_to(other_site, admin, shop.node(1).admin_address, "archive", "receipts")
 
 
-def test_a_client_shows_its_metrics_and_its_id_stays_text(browser, cluster_factory):
+# Fixtures end in reverse order: the browser must leave before the node ends, or a refresh fails.
+def test_a_client_shows_its_metrics_and_its_id_stays_text(cluster_factory, browser):
     node = stand_alone(cluster_factory(count=1)).start().node(1)
     Chronik(CHRONIK_BROKERS=node.address).run(
         "config", "set", "--client-metrics", "all", "metrics=*", "interval.ms=200")
@@ -441,7 +437,7 @@ def test_a_client_shows_its_metrics_and_its_id_stays_text(browser, cluster_facto
     del producers
 
 
-def test_a_new_open_node_is_empty_and_closed_to_other_sites(browser, cluster_factory, other_site):
+def test_a_new_open_node_is_empty_and_closed_to_other_sites(cluster_factory, browser, other_site):
     node = stand_alone(cluster_factory(count=1)).start().node(1)
     browser.open(node.admin_address)
     browser.wait("Healthy", "User:ANONYMOUS")

@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 import share_groups
 import streams_member
-from browser import Browser, inspect
+from browser import inspect
 from cluster import SECONDS, Cluster, eventually
 from command import Chronik
 from console_api import Caller
@@ -225,26 +225,22 @@ def test_a_user_sees_only_the_topics_that_it_may_describe(office):
     assert status == 409 and "has members" in error["error"]
 
 
-def test_the_console_shows_both_kinds(office, tmp_path):
-    browser = Browser(tmp_path)
-    try:
-        browser.open(office.node(1).admin_address, "groups")
-        browser.wait_column("groups", "Protocol", ["Share", "Streams"])
-        browser.wait_column("groups", "Lag", ["6", "1"])
-        inspect(browser, "groups-of-all-kinds")
-        browser.click(QUEUE)
-        browser.wait("Backlog6", "Ready4with 3 in flight", "Waiting2", "Dead letters10 owed",
-                     "Expired00 discarded", "w1", within="main")
-        browser.wait_column("offsets", "Redeliveries", ["0", "2", "0", "0"])
-        assert browser.texts("h1") == [QUEUE]
-        inspect(browser, "share-group")
-        browser.go("groups/counts")
-        browser.wait_column("Members", "Tasks", ["0_0, 0_1"])
-        browser.wait_column("Topology", "Reads", ["secrets"])
-        inspect(browser, "streams-group")
-        assert browser.errors() == []
-    finally:
-        browser.close()
+def test_the_console_shows_both_kinds(office, browser):
+    browser.open(office.node(1).admin_address, "groups")
+    browser.wait_column("groups", "Protocol", ["Share", "Streams"])
+    browser.wait_column("groups", "Lag", ["6", "1"])
+    inspect(browser, "groups-of-all-kinds")
+    browser.click(QUEUE)
+    browser.wait("Backlog6", "Ready4with 3 in flight", "Waiting2", "Dead letters10 owed",
+                 "Expired00 discarded", "w1", within="main")
+    browser.wait_column("offsets", "Redeliveries", ["0", "2", "0", "0"])
+    assert browser.texts("h1") == [QUEUE]
+    inspect(browser, "share-group")
+    browser.go("groups/counts")
+    browser.wait_column("Members", "Tasks", ["0_0, 0_1"])
+    browser.wait_column("Topology", "Reads", ["secrets"])
+    inspect(browser, "streams-group")
+    assert browser.errors() == []
 
 
 def test_each_node_lists_the_waiting_jobs_and_the_letters(office, queue):
@@ -378,51 +374,47 @@ def test_a_queue_needs_the_rights_of_each_request(office, queue):
     assert queue.values(0)[4:] == ["reject"] * 2
 
 
-def test_a_queue_is_run_from_its_page(office, queue, tmp_path):
+def test_a_queue_is_run_from_its_page(office, queue, browser):
     queue.fill()
-    browser = Browser(tmp_path)
-    try:
-        browser.log_in(office.node(1).admin_address, "admin", PASSWORD, page="login")
-        browser.go("groups")
-        browser.click(queue.group)
-        browser.click(f"2 waiting in {queue.topic} / 0")
-        browser.wait_column("Waiting jobs", "Reason", ["Back-off", "Behind its key"])
-        browser.click("All partitions")
-        browser.wait_column("Waiting jobs", "Key", ["busy", "busy", "later"])
-        inspect(browser, "queue-waiting")
+    browser.log_in(office.node(1).admin_address, "admin", PASSWORD, page="login")
+    browser.go("groups")
+    browser.click(queue.group)
+    browser.click(f"2 waiting in {queue.topic} / 0")
+    browser.wait_column("Waiting jobs", "Reason", ["Back-off", "Behind its key"])
+    browser.click("All partitions")
+    browser.wait_column("Waiting jobs", "Key", ["busy", "busy", "later"])
+    inspect(browser, "queue-waiting")
 
-        browser.click("Dead letters")
-        browser.wait_column("Dead letters", "Key", [SCRIPT, "first"])
-        browser.wait_column("Dead letters", "Reason", ["rejected by a member"] * 2)
-        assert browser.texts("main img, main i") == []
-        sent = "Requeued or skipped Repeat"
-        for button, states in [("Requeue the letter 0 / 1", [sent, "Requeue"]),
-                               ("Requeue all…", [sent, sent])]:
-            inspect(browser, "queue-letters")
-            browser.click(button)
-            browser.wait(f"1 letter to {queue.topic}", within="dialog")
-            inspect(browser, "queue-requeue")
-            browser.click("Requeue")
-            browser.wait("Requeued 1 letter.", within="dialog")
-            browser.click("Done")
-            browser.wait_column("Dead letters", "Requeue", states)
-        assert queue.values(0)[4:] == ["reject"] * 2
-
-        browser.click("Configuration")
-        browser.click("Edit share.delivery.delay.ms")
-        browser.fill("Value", "300d")
-        browser.click("Preview")
-        browser.wait("share.delivery.delay.ms becomes 300 days", within="dialog")
-        warning = f'"{queue.group}" delays each job for 25920000000 ms'
-        browser.wait(warning, within="dialog .notice.warning")
-        browser.click("Apply")
+    browser.click("Dead letters")
+    browser.wait_column("Dead letters", "Key", [SCRIPT, "first"])
+    browser.wait_column("Dead letters", "Reason", ["rejected by a member"] * 2)
+    assert browser.texts("main img, main i") == []
+    sent = "Requeued or skipped Repeat"
+    for button, states in [("Requeue the letter 0 / 1", [sent, "Requeue"]),
+                           ("Requeue all…", [sent, sent])]:
+        inspect(browser, "queue-letters")
+        browser.click(button)
+        browser.wait(f"1 letter to {queue.topic}", within="dialog")
+        inspect(browser, "queue-requeue")
+        browser.click("Requeue")
+        browser.wait("Requeued 1 letter.", within="dialog")
         browser.click("Done")
-        browser.wait("25920000000EditGroup", "share.delivery.count.limit", warning, within="main")
-        inspect(browser, "queue-configuration")
+        browser.wait_column("Dead letters", "Requeue", states)
+    assert queue.values(0)[4:] == ["reject"] * 2
 
-        browser.click("Dead letters")
-        browser.click(f"{queue.topic} / 0 / 1")
-        browser.wait(SCRIPT, within="table[aria-label='Messages']")
-        assert browser.errors() == []
-    finally:
-        browser.close()
+    browser.click("Configuration")
+    browser.click("Edit share.delivery.delay.ms")
+    browser.fill("Value", "300d")
+    browser.click("Preview")
+    browser.wait("share.delivery.delay.ms becomes 300 days", within="dialog")
+    warning = f'"{queue.group}" delays each job for 25920000000 ms'
+    browser.wait(warning, within="dialog .notice.warning")
+    browser.click("Apply")
+    browser.click("Done")
+    browser.wait("25920000000EditGroup", "share.delivery.count.limit", warning, within="main")
+    inspect(browser, "queue-configuration")
+
+    browser.click("Dead letters")
+    browser.click(f"{queue.topic} / 0 / 1")
+    browser.wait(SCRIPT, within="table[aria-label='Messages']")
+    assert browser.errors() == []

@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 import share_groups
-from browser import Browser, inspect
+from browser import inspect
 from cluster import SECONDS, Cluster, eventually, stand_alone
 from command import Chronik
 from console_api import Caller
@@ -145,32 +145,28 @@ def shop(tmp_path_factory):
     assert is_clean and not shop.crashes(), shop.crashes()
 
 
-def test_a_node_that_has_just_started_is_measuring(cluster_factory, tmp_path):
-    browser = Browser(tmp_path / "chromium")
-    try:
-        cluster = stand_alone(cluster_factory(count=1)).start()
-        create(cluster.bootstrap, NewTopic("orders", 1, 1))
-        caller = Caller(cluster.node(1).admin_address)
-        topic, = caller.get("topics")["topics"]
-        # The page gets these later, or it would have to load within the first seconds.
-        young = {path: caller.get(path) for path in ["overview", "topics"]}
-        assert [topic[field] for field in RATES] == [None] * 3
-        browser.open(cluster.node(1).admin_address, "nodes")
-        browser.wait("Node 1")
-        browser.run("""const [young, original] = [arguments[0], fetch];
-            window.fetch = (url, ...rest) => {
-                const found = young[new URL(url, location.href).pathname.split("/").pop()];
-                return found ? Promise.resolve(Response.json(found)) : original(url, ...rest);
-            };""", young)
-        browser.go("overview")
-        browser.wait_column("Busiest topics", "In", ["measuring"])
-        assert "No traffic" not in browser.texts("main")[0]
-        inspect(browser, "overview-measuring")
-        browser.driver.refresh()
-        browser.wait("No traffic")
-        assert browser.errors() == []
-    finally:
-        browser.close()
+def test_a_node_that_has_just_started_is_measuring(cluster_factory, browser):
+    cluster = stand_alone(cluster_factory(count=1)).start()
+    create(cluster.bootstrap, NewTopic("orders", 1, 1))
+    caller = Caller(cluster.node(1).admin_address)
+    topic, = caller.get("topics")["topics"]
+    # The page gets these later, or it would have to load within the first seconds.
+    young = {path: caller.get(path) for path in ["overview", "topics"]}
+    assert [topic[field] for field in RATES] == [None] * 3
+    browser.open(cluster.node(1).admin_address, "nodes")
+    browser.wait("Node 1")
+    browser.run("""const [young, original] = [arguments[0], fetch];
+        window.fetch = (url, ...rest) => {
+            const found = young[new URL(url, location.href).pathname.split("/").pop()];
+            return found ? Promise.resolve(Response.json(found)) : original(url, ...rest);
+        };""", young)
+    browser.go("overview")
+    browser.wait_column("Busiest topics", "In", ["measuring"])
+    assert "No traffic" not in browser.texts("main")[0]
+    inspect(browser, "overview-measuring")
+    browser.driver.refresh()
+    browser.wait("No traffic")
+    assert browser.errors() == []
 
 
 def test_a_topic_has_rates_while_its_leader_is_of_an_earlier_feature_level(cluster_factory):
@@ -208,37 +204,32 @@ def test_a_groups_history_leaves_out_the_topics_that_the_caller_may_not_describe
     assert clerk.status("topics/secrets") == 403
 
 
-def test_the_pages_plot_the_history_and_show_lag_first(shop, tmp_path):
-    browser = Browser(tmp_path)
-
+def test_the_pages_plot_the_history_and_show_lag_first(shop, browser):
     def plots(*titles):
         browser.until(lambda: browser.texts(".plot:has(path.line[d^=M]) h2") == list(titles),
                       f"{titles} have their lines")
 
-    try:
-        browser.open(shop.node(3).admin_address, "topics/orders")
-        browser.click("Traffic")
-        plots("Throughput", "Records")
-        inspect(browser, "topic-traffic")
-        browser.go("groups/billing")
-        plots("Consumption", "Lag")
-        inspect(browser, "group-history")
-        browser.go("groups/workers")
-        plots("Deliveries", "Backlog")
-        inspect(browser, "queue-history")
-        browser.go("groups/paused")
-        browser.wait_column("offsets", "Partition", [
-            *(f"returns / {n}" for n in [7, 0, 1, 2, 3]), *(f"archive / {n}" for n in range(5))])
-        browser.wait("lag 40 in 1 of 8 partitions", "no lag in 12 partitions", "Records 40")
-        browser.run("document.querySelector('.offsets').scrollIntoView()")
-        inspect(browser, "group-by-topic")
-        browser.click("All partitions of archive")
-        browser.wait_column("offsets", "Partition", [f"archive / {n}" for n in range(12)])
-        browser.click("All topics")
-        browser.wait("returns / 7")
-        assert browser.errors() == []
-    finally:
-        browser.close()
+    browser.open(shop.node(3).admin_address, "topics/orders")
+    browser.click("Traffic")
+    plots("Throughput", "Records")
+    inspect(browser, "topic-traffic")
+    browser.go("groups/billing")
+    plots("Consumption", "Lag")
+    inspect(browser, "group-history")
+    browser.go("groups/workers")
+    plots("Deliveries", "Backlog")
+    inspect(browser, "queue-history")
+    browser.go("groups/paused")
+    browser.wait_column("offsets", "Partition", [
+        *(f"returns / {n}" for n in [7, 0, 1, 2, 3]), *(f"archive / {n}" for n in range(5))])
+    browser.wait("lag 40 in 1 of 8 partitions", "no lag in 12 partitions", "Records 40")
+    browser.run("document.querySelector('.offsets').scrollIntoView()")
+    inspect(browser, "group-by-topic")
+    browser.click("All partitions of archive")
+    browser.wait_column("offsets", "Partition", [f"archive / {n}" for n in range(12)])
+    browser.click("All topics")
+    browser.wait("returns / 7")
+    assert browser.errors() == []
 
 
 def test_lag_follows_an_idle_group_and_a_reset_is_no_consumption(shop):

@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from browser import Browser, inspect
+from browser import inspect
 from cluster import SECONDS, NotServed, eventually
 from command import Chronik
 from console_api import Caller
@@ -15,13 +15,6 @@ from links import Site
 pytestmark = pytest.mark.xdist_group("health-groups")
 
 WRITABLE = "admin.console.writers=all"
-
-
-@pytest.fixture(scope="module")
-def chromium(tmp_path_factory):
-    browser = Browser(tmp_path_factory.mktemp("chromium"))
-    yield browser
-    browser.close()
 
 
 @pytest.fixture
