@@ -19,7 +19,7 @@ class Allowance:
     """
 
     def __init__(self, ahead):
-        self.ahead = self.limit = ahead * sized(1, full=50)
+        self.ahead = self.limit = ahead * sized(1, full=100)
         self.used = 0
         self.changed = threading.Condition()
 

@@ -53,7 +53,7 @@ class ProducerLoad:
         self.name = f"producer-{next(names)}"
         self.history, self.topic, self.partitions = history, topic, partitions
         self.idempotent, self.rate, self.sizes = idempotent, rate, sizes
-        self.allowance = Allowance(ahead or rate // 5)
+        self.allowance = Allowance(ahead or rate // 10)
         self.statistics = None
         self.acknowledged = 0
         self.errors = []

@@ -111,6 +111,7 @@ def test_members_and_a_transfer(shared, admin, topic):
     assert "node 3 has no replica" in run(shared, f"cluster transfer {topic} 0 3", code=1)
 
 
+@pytest.mark.tour("There is one program to run")
 def test_a_plan_changes_nothing_until_it_is_confirmed(shared, admin, topic):
     create(shared, admin, topic, [[1]] * 6)
     plan = ask(shared, "cluster rebalance --dry-run")

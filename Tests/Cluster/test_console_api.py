@@ -193,6 +193,7 @@ def test_the_document_describes_the_server(tmp_path):
 
 
 @pytest.mark.parametrize("node", [1, 2, 3])
+@pytest.mark.tour("There is one program to run")
 def test_every_node_shows_the_whole_cluster(shop, node):
     caller = shop.caller("admin", node)
     details = caller.get("topics/shop.orders")

@@ -27,7 +27,7 @@ class Committer:
         self.address, self.history, self.topic = node.address, history, topic
         self.commits = 0
         self.problem = None
-        self.allowance = Allowance(30)
+        self.allowance = Allowance(15)
         self.stopping = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         load.begun.append(self)
@@ -87,7 +87,7 @@ def test_three_nodes_grow_to_five_and_shrink_to_three_under_load(
 
     create_topic(cluster, history, topic, PARTITIONS)
     producers = [
-        ProducerLoad(cluster, history, topic, PARTITIONS, rate=50, sizes=sizes, ahead=100).start()
+        ProducerLoad(cluster, history, topic, PARTITIONS, rate=50, sizes=sizes, ahead=50).start()
         for sizes in ((100,), (100, 5_000))
     ]
     consumer = SteadyConsumerLoad(cluster, history, topic, PARTITIONS).start()

@@ -31,7 +31,7 @@ def test_a_leader_with_a_full_disk_gives_way(cramped, history, topic):
     # An election may be under way, which another wins.
     eventually(lambda: node.transfer(topic, 0, node)[0] == 200 and
                cluster.wait_leader(topic, 0) is node, "the first node leads")
-    load = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,)).start()
+    load = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,), ahead=20).start()
     # Half as much again as the small disk holds; the others have room.
     load.wait_acknowledged(SMALL * 3 // 2 // 20_000, seconds=180)
     assert cluster.wait_leader(topic, 0, among=cluster.others(node)) is not node

@@ -12,6 +12,7 @@ from load import ProducerLoad, create_topic
 from transformer import LIBRARIES, PARTITIONS, transform
 
 FENCED = re.compile(r"_FENCED|ProducerFenced")
+TOUR = {"confluent-kafka": [pytest.mark.tour("Your Kafka clients work")]}
 
 
 class Reader:
@@ -89,11 +90,15 @@ def fence_a_zombie(application):
     assert FENCED.search(zombie.failure), zombie.describe()
 
 
-@pytest.mark.parametrize("application", LIBRARIES, indirect=True)
+@pytest.mark.parametrize(
+    "application", [pytest.param(name, marks=TOUR.get(name, [])) for name in LIBRARIES],
+    indirect=True,
+)
 def test_read_committed_sees_each_input_once(application, history, topic):
     cluster, application = application
     sink = f"{topic}-out"
-    load = ProducerLoad(cluster, history, topic, PARTITIONS, rate=100, sizes=(20,)).start()
+    load = ProducerLoad(cluster, history, topic, PARTITIONS, rate=100, sizes=(20,), ahead=20)
+    load.start()
     # Reads all along: it must never be shown a record whose transaction is aborted later.
     with Reader(cluster, sink, "read_committed") as committed:
         application.wait_for_commits(3)

@@ -31,6 +31,7 @@ def group_partition(group, count):
     return (number & 0x7FFF_FFFF) % count
 
 
+@pytest.mark.tour("Your Kafka clients work")
 def test_a_group_survives_the_loss_of_its_coordinator(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
     load = ProducerLoad(cluster, history, topic, PARTITIONS).start()

@@ -23,7 +23,8 @@ def test_loads_faults_observer_and_checker_work_together(lone, history, topic, v
     node = lone.node(1)
     assert lone.wait_leader() is node
     create_topic(lone, history, topic, PARTITIONS, 1)
-    load = ProducerLoad(lone, history, topic, PARTITIONS, sizes=(0, 1, 30, 100_000)).start()
+    load = ProducerLoad(lone, history, topic, PARTITIONS, sizes=(0, 1, 30, 100_000),
+                        ahead=20).start()
     reader = ConsumerLoad(lone, history, topic, PARTITIONS).start()
     load.wait_acknowledged(50)
     history.add("fault", fault="kill", node=1)

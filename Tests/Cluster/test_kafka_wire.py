@@ -9,6 +9,7 @@ from broker import Broker
 from history import History
 from kafka_wire import Fetched, ReplicaReader
 from load import ConsumerLoad, ProducerLoad, create_topic
+from sizes import sized
 
 
 class Lone:
@@ -35,16 +36,16 @@ def test_what_a_lone_server_holds_passes_the_checker(broker):
     history = History()
     create_topic(Lone(broker), history, "t", 2, 1)
     loads = [
-        ProducerLoad(Lone(broker), history, "t", 2, acks="all", idempotent=True, rate=5000,
+        ProducerLoad(Lone(broker), history, "t", 2, acks="all", idempotent=True, rate=5000, ahead=100,
                      sizes=(100, 0, 1, 30)),
-        ProducerLoad(Lone(broker), history, "t", 2, acks="1", idempotent=False, rate=5000),
-        ProducerLoad(Lone(broker), history, "t", 2, rate=50, sizes=(1_000_000,)),
+        ProducerLoad(Lone(broker), history, "t", 2, acks="1", idempotent=False, rate=5000, ahead=100),
+        ProducerLoad(Lone(broker), history, "t", 2, rate=50, sizes=(1_000_000,), ahead=1),
     ]
     reader = ConsumerLoad(Lone(broker), history, "t", 2).start()
     for load in loads:
         load.start()
     for load in loads:
-        load.wait_acknowledged(10 if load is loads[2] else 300)
+        load.wait_acknowledged(sized(3, full=10) if load is loads[2] else 300)
     total = sum(load.finish() for load in loads)
     reader.wait_read(total)
     assert reader.finish() == total

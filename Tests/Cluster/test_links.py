@@ -279,6 +279,7 @@ def test_a_link_needs_the_right_to_alter_the_cluster(cluster_factory, secured, t
     assert eve.json("link", "resume", "move")["state"] == "active"
 
 
+@pytest.mark.tour("You can move in without changing an offset")
 def test_the_guide_switches_a_standby_and_fails_over(cluster_factory, tmp_path):
     east, west = Site(cluster_factory).start(), Site(cluster_factory).start()
     addresses = {"east1:9092": east.bootstrap, "west1:9092": west.bootstrap}

@@ -33,7 +33,7 @@ def test_a_topic_without_a_majority_does_not_fill_the_log(cluster_factory, histo
     create_topic(cluster, history, topic, 1)
     eventually(lambda: node.transfer(topic, 0, node)[0] == 200 and
                cluster.wait_leader(topic, 0) is node, "who has the entry leads")
-    load = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,)).start()
+    load = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,), ahead=20).start()
     load.wait_acknowledged(3 * LOG // 20_000, seconds=90)
     load.finish()
     # Files are given back long before that; followers' logs would go beyond it.

@@ -59,7 +59,7 @@ def series(cluster, name, **labels):
     """The values of all nodes that are up, a list per set of the other labels' values."""
     found = {}
     for node in cluster.up:
-        for (own, pairs), value in node.metrics().items():
+        for (own, pairs), value in node.metrics(name).items():
             if own == name and set(labels.items()) <= pairs:
                 key = tuple(text for label, text in sorted(pairs) if label not in labels)
                 found.setdefault(key, []).append(value)
@@ -168,6 +168,7 @@ def test_the_dashboard_the_rules_and_the_manual_agree_with_the_metrics(busy):
     assert declared | OPTIONAL <= set(METRIC.findall(manual))
 
 
+@pytest.mark.tour("There is one program to run")
 def test_each_series_of_kafka_exporter_comes_from_one_node(busy):
     wait_for(busy, "kafka_brokers", {(): [3]})
     wait_for(busy, "kafka_topic_partitions", {(): [2]}, topic="copied")

@@ -4,6 +4,7 @@ import pytest
 
 from cluster import METADATA, eventually, say
 from load import ConsumerLoad, Prober, ProducerLoad, create_topic
+from sizes import sized
 
 PARTITIONS = 3
 
@@ -113,9 +114,9 @@ def test_entries_of_any_size_commit_on_a_bad_network(far_cluster, network, histo
     config = {"max.message.bytes": "2000000"}
     create_topic(cluster, history, topic, 1, config=config)
     network.every_link(loss=0.02, duplicate=0.05, reorder=0.1, delay=0.0005, jitter=0.001)
-    count = 10 if size > 1_000 else 300
+    count = sized(3, full=10) if size > 1_000 else 300
     rate = 20 if size > 1_000 else 500
-    load = ProducerLoad(cluster, history, topic, 1, rate=rate, sizes=(size,)).start()
+    load = ProducerLoad(cluster, history, topic, 1, rate=rate, sizes=(size,), ahead=1).start()
     load.wait_acknowledged(count, seconds=120)
     load.finish()
     counts = network.counts()

@@ -5,6 +5,7 @@ import pytest
 import record_batches
 from cluster import eventually
 from load import ProducerLoad, create_topic
+from sizes import sized
 
 NOT_LEADER_OR_FOLLOWER = 6
 REQUEST_TIMED_OUT = 7
@@ -48,8 +49,8 @@ def test_a_producer_needs_one_node_of_three(door, history, topic, verify, acks):
     create_spread_topic(door, history, topic)
     first_epochs = epochs(door, topic)
     load = start_load(door, history, topic, acks=acks, idempotent=acks == "all",
-                      sizes=(0, 100, 10_000, 900_000), rate=200)
-    load.wait_acknowledged(200)
+                      sizes=(0, 100, 10_000, 900_000), rate=200, ahead=4)
+    load.wait_acknowledged(sized(24, full=200))
     total = load.finish()
     assert door.node(1).metric(PASSED) > 0
     assert door.node(2).metric(PASSED) == door.node(3).metric(PASSED) == 0

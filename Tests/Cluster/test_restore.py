@@ -13,6 +13,7 @@ from allowance import resume_loads
 from application import Application
 from cluster import NotServed, eventually
 from load import ProducerLoad, create_topic, list_topics
+from sizes import sized
 from tiering import (
     LOCAL_BYTES,
     MIB,
@@ -145,14 +146,14 @@ def test_three_nodes_destroyed_under_transactions_are_restored(clusters, history
         "object.store.recovery.interval.ms": "1s", "log.cleaner.backoff.ms": 200})
     table = populate(old, history)
     wait_for_configurations(old)
-    load = ProducerLoad(old, history, "input", PARTITIONS, rate=100, sizes=(200,)).start()
+    load = ProducerLoad(old, history, "input", PARTITIONS, rate=100, sizes=(200,), ahead=20).start()
     with copying(old) as application:
         application.wait_for_commits(5)
         wait_until_only_remote(old.nodes, "output", 0, 0)
         # One transaction stays open to the end, while the other producer commits and aborts.
         application.hold(application.transformers[0])
         busy = application.transformers[1]
-        for _ in range(3):
+        for _ in range(sized(1, full=3)):
             promised_records, promised_offsets = acknowledged(history), offsets_of(old, "input")
             resume_loads()
             take_point(old)
@@ -202,7 +203,7 @@ def test_a_standalone_node_becomes_a_cluster(clusters, history, topic):
     settings = {"log.remote.storage.enable": "true", "log.local.retention.bytes": LOCAL_BYTES}
     old = clusters.start(1, settings=settings)
     create_topic(old, history, topic, 3, replicas=1)
-    records = NumberedRecords(old, topic, 3).write(12 * MIB)
+    records = NumberedRecords(old, topic, 3).write(sized(6, full=12) * MIB)
     group_offsets.commit(old.node(1).address, "reader", topic, 1, 7)
     take_point(old)
     assert old.node(1).terminate() == 0

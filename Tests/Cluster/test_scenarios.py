@@ -117,7 +117,7 @@ def test_the_followers_hold_the_same_bytes(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
     loads, reader = start_loads(cluster, history, topic)
     for load in loads:
-        load.wait_acknowledged(200)
+        load.wait_acknowledged(sized(50, full=200))
     total = finish(loads, reader)
     found = verify(cluster, topic, PARTITIONS)
     assert len(found) == PARTITIONS
@@ -190,7 +190,7 @@ def test_a_follower_that_was_away_catches_up(cluster, history, topic, verify):
     history.add("fault", fault="kill", node=follower.number)
     follower.kill()
     for load in loads:
-        load.wait_acknowledged(300)
+        load.wait_acknowledged(sized(100, full=300))
     follower.start().wait_ready()
     for load in loads:
         load.wait_acknowledged(50)
@@ -209,12 +209,13 @@ def test_a_follower_away_past_the_end_of_the_log_gets_a_snapshot(cluster_factory
     create_topic(cluster, history, topic, 1)
     leader = cluster.wait_leader(topic, 0)
     follower = cluster.others(leader)[0]
-    writer = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,)).start()
+    writer = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,), ahead=20).start()
     writer.wait_acknowledged(20)
     history.add("fault", fault="kill", node=follower.number)
     follower.kill()
     # Several times what the write-ahead log holds.
-    writer.wait_acknowledged(600)
+    away = sized(300, full=600)
+    writer.wait_acknowledged(away)
     before = sum(node.metric("raft_snapshot_transfers_total") for node in cluster.up)
     follower.start().wait_ready()
     writer.wait_acknowledged(20)
@@ -231,7 +232,7 @@ def test_a_follower_away_past_the_end_of_the_log_gets_a_snapshot(cluster_factory
         assert status == 200, body
     create_topic(cluster, history, f"{topic}-after", 1)
     second.finish()
-    assert verify(cluster, topic, 1)[topic, 0][0].high >= 660
+    assert verify(cluster, topic, 1)[topic, 0][0].high >= away + 60
     after = sum(node.metric("raft_snapshot_transfers_total") for node in cluster.nodes)
     assert after > before
 

@@ -160,12 +160,12 @@ def test_no_schedule_of_faults_loses_anything(cluster_factory, network_factory, 
     create_topic(cluster, history, topic, PARTITIONS)
     patient = {"message.timeout.ms": 300_000}
     loads = [
-        ProducerLoad(cluster, history, topic, PARTITIONS, idempotent=True, rate=200,
+        ProducerLoad(cluster, history, topic, PARTITIONS, idempotent=True, rate=200, ahead=50,
                      config=patient, sizes=(100, 0, 1, 2_000)),
-        ProducerLoad(cluster, history, topic, PARTITIONS, idempotent=False, rate=100,
+        ProducerLoad(cluster, history, topic, PARTITIONS, idempotent=False, rate=100, ahead=25,
                      config=patient),
         ProducerLoad(cluster, history, topic, PARTITIONS, acks="1", idempotent=False, rate=100,
-                     config=patient),
+                     ahead=25, config=patient),
     ]
     reader = SteadyConsumerLoad(cluster, history, topic, PARTITIONS).start()
     for load in loads:

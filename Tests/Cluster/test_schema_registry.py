@@ -17,6 +17,7 @@ from cluster import SECONDS, eventually
 from links import Site
 from load import create_topic
 from registry import JSON, SETTING, Avro, Protobuf, ask, client_of, fixed, url_of
+from sizes import sized
 from tiering import consume, destroy, take_point
 
 FORMATS = [Avro(), JSON(), Protobuf()]
@@ -123,7 +124,8 @@ def test_registrations_on_all_nodes_at_once_get_ids_of_their_own(cluster_factory
     cluster = Site(cluster_factory, SETTING, count=3).start().cluster
 
     def register(node):
-        url, names = url_of(node), [f"n{node.number}_{number}" for number in range(200)]
+        url = url_of(node)
+        names = [f"n{node.number}_{number}" for number in range(sized(30, full=200))]
         answers = [ask(url, "POST", f"/subjects/{name}/versions", fixed(name)) for name in names]
         assert {status for status, _ in answers} == {200}
         return [(body["id"], name) for (_, body), name in zip(answers, names, strict=True)]

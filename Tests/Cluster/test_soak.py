@@ -10,6 +10,7 @@ import event_loops
 import record_batches
 from cluster import say
 from load import setting
+from sizes import sized
 from soak import growth
 from soak.checks import Finding, StreamCheck, TransactionCheck, check_table, stream_value
 from soak.jobs import QueueCheck
@@ -18,7 +19,7 @@ from soak.run import Soak
 from soak.schemas import RegistryCheck
 from tiering import file_bytes
 
-SECONDS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0)) * 3600 or 10
+SECONDS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0)) * 3600 or sized(4, full=10)
 MIB = growth.MIB
 
 

@@ -9,6 +9,7 @@ import s3_proxy as faults
 from cluster import eventually
 from load import create_topic
 from s3_servers import SECRET_KEY
+from sizes import sized
 from tiering import (
     LOCAL_BYTES,
     MIB,
@@ -25,6 +26,8 @@ from tiering import (
 pytestmark = pytest.mark.object_storage
 
 KAFKA_STORAGE_ERROR = 56
+# More than twice what a node retains, so that half of it leaves the disks.
+WRITTEN_BYTES = sized(4, full=8) * LOCAL_BYTES
 # How each fault begins, and what health then says.
 TROUBLES = {
     "down": (lambda proxy: proxy.down(), "connect"),
@@ -40,7 +43,7 @@ TROUBLES = {
 def start_with_remote_records(clusters, count, proxy, history, topic, settings=None):
     cluster = clusters.start(count, proxy, settings)
     create_topic(cluster, history, topic, replicas=count, config=tiered())
-    records = NumberedRecords(cluster, topic, 1).write(8 * LOCAL_BYTES)
+    records = NumberedRecords(cluster, topic, 1).write(WRITTEN_BYTES)
     wait_until_only_remote(cluster.nodes, topic, 0, records.ends[0] // 2)
     return cluster, records
 
@@ -56,7 +59,7 @@ def test_produces_go_on_and_nothing_local_is_deleted_while_the_store_fails(
         clusters, count, s3_proxy, history, topic, settings)
     before = records.ends
     with begin(s3_proxy):
-        records.write(8 * LOCAL_BYTES)
+        records.write(WRITTEN_BYTES)
         for node in cluster.nodes:
             wait_for_problem(node, explanation)
             assert node.ask("/readyz")[0] == 200
@@ -77,6 +80,7 @@ def test_produces_go_on_and_nothing_local_is_deleted_while_the_store_fails(
         assert SECRET_KEY not in node.log(whole=True) + node.ask("/metrics")[1]
 
 
+@pytest.mark.tour("Backup is built in")
 def test_slow_lost_and_truncated_responses_only_cost_time(clusters, s3_proxy, history, topic):
     s3_proxy.inject(faults.lost_response, "put", key="/owners/", times=1)
     s3_proxy.inject(faults.lost_response, "put", key="/points/", times=1)

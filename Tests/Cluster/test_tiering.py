@@ -122,10 +122,12 @@ def test_three_nodes_take_32_times_their_local_retention_while_leaders_are_kille
 
 
 def test_a_replaced_node_copies_only_what_is_not_in_the_bucket(clusters, history, topic):
-    cluster = clusters.start(3)
+    wal_bytes = sized(4, full=16) * MIB
+    settings = {"wal.total.bytes": wal_bytes, "wal.file.bytes": wal_bytes // 8}
+    cluster = clusters.start(3, settings=settings)
     # The other nodes keep everything locally, so they could send it all.
     create_topic(cluster, history, topic, config={"remote.storage.enable": "true"})
-    records = NumberedRecords(cluster, topic, 1).write(32 * MIB)
+    records = NumberedRecords(cluster, topic, 1).write(2 * wal_bytes)
     take_point(cluster)
     lost, asked = cluster.node(1), cluster.node(2)
     lost.kill()

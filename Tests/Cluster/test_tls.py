@@ -10,13 +10,16 @@ import threading
 import grpc
 import pytest
 
+from allowance import Allowance
 from cluster import eventually
 from load import ProducerLoad, create_topic
+from sizes import sized
 
 # Each has a TLS of its own: both are always tested.
 pytestmark = pytest.mark.parametrize("transport", ["framed", "grpc"], indirect=True)
 
 NAME = "tls-cluster"
+RATE = sized(100, full=500)
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 SETTINGS_FRAME = 4
 # By transport, what can be spoken on the Raft port: the protocols named in the hello, and what is
@@ -135,8 +138,8 @@ def secured(cluster_factory, transport, authority):
 def test_a_cluster_speaks_tls_between_its_nodes(secured, authority, history, topic, verify):
     cluster = secured
     create_topic(cluster, history, topic, 3)
-    load = ProducerLoad(cluster, history, topic, 3).start()
-    load.wait_acknowledged(100)
+    load = ProducerLoad(cluster, history, topic, 3, rate=RATE).start()
+    load.wait_acknowledged(sized(30, full=100))
     # One after the other gets a new certificate, and the rest go on with theirs.
     for node in cluster.nodes:
         authority.install(node)
@@ -197,17 +200,23 @@ def test_a_node_ends_cleanly_amid_handshakes(secured, authority, transport):
     over = threading.Event()
 
     def call():
-        while not over.is_set():
-            try:
-                exchange(third, caller, greeting)
-            except OSError:
-                over.wait(0.001)
+        with Allowance(10) as allowance:
+            while not over.is_set():
+                if not allowance.take():
+                    continue
+                # Only handshakes count, so that some are left when the node listens again.
+                while not over.is_set():
+                    try:
+                        exchange(third, caller, greeting)
+                        break
+                    except OSError:
+                        over.wait(0.005)
 
     callers = [threading.Thread(target=call) for _ in range(2)]
     for thread in callers:
         thread.start()
     try:
-        for _ in range(6):
+        for _ in range(sized(2, full=6)):
             # Once it is ready, and once before it is.
             assert third.terminate() == 0
             third.start(*options(third))
@@ -224,7 +233,7 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
                                                          history, topic, verify):
     cluster = secured
     create_topic(cluster, history, topic, 3)
-    load = ProducerLoad(cluster, history, topic, 3).start()
+    load = ProducerLoad(cluster, history, topic, 3, rate=RATE).start()
     load.wait_acknowledged(30)
     old = [(authority.caller(protocols), greeting) for protocols, greeting in SPOKEN[transport]]
     for node in cluster.nodes:

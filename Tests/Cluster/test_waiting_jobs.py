@@ -11,9 +11,11 @@ from confluent_kafka.admin import AdminClient
 from cluster import eventually, say
 from load import create_topic, setting
 from share_groups import EARLIEST, OPTIONS, configure, share_consumer, wait_settled
+from sizes import sized
 from test_slow_sync import preload
 
-JOBS = setting("CHRONIK_WAITING_JOBS", 30_000)
+# A leader tracks 20,000 waiting records in memory.
+JOBS = setting("CHRONIK_WAITING_JOBS", sized(22_000, full=30_000))
 SECONDS = 60 + JOBS // 10_000
 MEMORY = 256 << 20
 HOUR, WEEK = 3_600, 7 * 86_400

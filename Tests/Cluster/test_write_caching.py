@@ -6,6 +6,7 @@ import threading
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from allowance import Allowance
 from broker import ENVIRONMENT
 from cluster import SECONDS, eventually, say, stand_alone
 from console_api import Caller
@@ -144,6 +145,7 @@ class Stream(threading.Thread):
         super().__init__(daemon=True)
         self.topic, self.acknowledged, self.read, self.errors = topic, {}, {}, []
         self.is_producing = self.is_consuming = True
+        self.allowance = Allowance(30)
         common = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
         common |= {"reconnect.backoff.max.ms": 200, "retry.backoff.max.ms": 200}
         self.producer = Producer({**common, "enable.idempotence": True})
@@ -157,9 +159,13 @@ class Stream(threading.Thread):
             self.acknowledged[message.offset()] = message.value()
 
     def run(self):
+        with self.allowance:
+            self.produce_and_consume()
+
+    def produce_and_consume(self):
         number = 0
         while self.is_consuming:
-            if self.is_producing and len(self.producer) < 50:
+            if self.is_producing and len(self.producer) < 50 and self.allowance.take(0):
                 self.producer.produce(self.topic, b"%d" % number, on_delivery=self.delivered)
                 number += 1
             self.producer.poll(0)
@@ -171,6 +177,7 @@ class Stream(threading.Thread):
         self.consumer.close()
 
     def wait_read(self, count, first=0):
+        self.allowance.grant(count)
         eventually(
             lambda: self.errors or sum(offset >= first for offset in list(self.read)) >= count,
             "the consumer reads on",
