@@ -170,7 +170,13 @@ import Testing
     {
         try await Machine.on {
             let (near, far, listener) = try await Self.pair()
-            let message = (0..<8_000_000).map { UInt8(truncatingIfNeeded: $0 / 251 ^ $0) }
+            // The pattern repeats after 251 × 256 bytes, and copying is far cheaper than computing.
+            let period: [UInt8] = (0..<64_256).map { (index: Int) in
+                UInt8(truncatingIfNeeded: index / 251 ^ index)
+            }
+            var repeated = period
+            while repeated.count < 8_000_000 { repeated += period }
+            let message = [UInt8](repeated[..<8_000_000])
             let bytes = ByteSlice(message)
             let written = near.writeNow(bytes)
             #expect(written > 0 && written < bytes.count, "\(written)")

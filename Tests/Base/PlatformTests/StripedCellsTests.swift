@@ -20,6 +20,8 @@ import Testing
         let found = histogram.snapshot
         #expect(found.buckets.allSatisfy { $0.count == 16_000 })
         #expect(found.total == 32_000)
-        #expect(found.sum == Double(16_000 * (1 + (1 << 21))))
+        let pair: Int = 1 + (1 << 21)
+        let sum = Double(16_000 * pair)
+        #expect(found.sum == sum)
     }
 }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @Suite struct CommandTests {
@@ -134,7 +135,8 @@ import Testing
         var generator = SeededGenerator(seed: 11)
         var cluster = Cluster(maxPartitions: 500)
         var carriedOut = 0
-        for round in 0..<60_000 {
+        let rounds = sized(12_000, full: 60_000)
+        for round in 0..<rounds {
             var bytes: [UInt8]
             if round % 2 == 0 {
                 bytes =
@@ -157,7 +159,7 @@ import Testing
             }
             _ = decision.result.encoded()
         }
-        #expect(carriedOut > 20_000)
+        #expect(carriedOut > rounds / 3)
     }
 
     @Test func `damaged results never trap`() {

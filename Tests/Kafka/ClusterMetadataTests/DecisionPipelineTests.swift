@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @Suite struct DecisionPipelineTests {
@@ -94,7 +95,7 @@ import Testing
 
     /// Three nodes, one log: whoever leads appends, a change of leader cuts off what was not
     /// committed, and a command whose outcome was lost is sent again.
-    @Test(arguments: 1...30 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(8, full: 30) as ClosedRange<UInt64>)
     func `nothing is given twice over changes of leadership`(_ seed: UInt64) throws {
         var world = LeadershipWorld(seed: seed)
         for _ in 0..<600 { try world.step() }

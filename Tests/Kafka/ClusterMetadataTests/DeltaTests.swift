@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import TestSizes
 import Testing
 
 @Suite struct DeltaTests {
@@ -118,7 +119,7 @@ import Testing
     }
 
     /// What a broker hosts, followed by deltas alone, is what the image says it hosts.
-    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(5, full: 20) as ClosedRange<UInt64>)
     func `deltas lead a broker to what the image has for it`(_ seed: UInt64) {
         var workload = Workload(seed: seed)
         var cluster = Cluster(brokers: 1...3)

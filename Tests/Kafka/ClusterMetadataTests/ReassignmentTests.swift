@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @Suite struct ReassignmentTests {
@@ -293,7 +294,7 @@ import Testing
     }
 
     /// Targets come, change and go while the group follows; at last both agree.
-    @Test(arguments: 1...60 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(15, full: 60) as ClosedRange<UInt64>)
     mutating func `whatever is asked for on the way, the group ends at the last target`(
         _ seed: UInt64
     ) throws {

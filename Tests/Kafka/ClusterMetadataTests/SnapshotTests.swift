@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import TestSizes
 import Testing
 
 @Suite struct SnapshotTests {
@@ -27,7 +28,7 @@ import Testing
     }
 
     /// To replay all is to restore what was there at some point and replay the rest.
-    @Test(arguments: 1...40 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(10, full: 40) as ClosedRange<UInt64>)
     func `a snapshot stands for everything before it`(_ seed: UInt64) throws {
         let history = Workload.history(seed: seed, commands: 400)
         let cut = Int(seed * 7919) % history.log.count
@@ -62,7 +63,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...10 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(3, full: 10) as ClosedRange<UInt64>)
     func `a log may begin with a snapshot of what was before`(_ seed: UInt64) throws {
         let history = Workload.history(seed: seed, commands: 200)
         let cut = Int(seed * 7919) % history.log.count

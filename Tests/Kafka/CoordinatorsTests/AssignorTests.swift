@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import Platform
+import TestSizes
 import Testing
 
 private func topic(_ number: Int) -> KafkaUUID { KafkaUUID(high: 1, low: UInt64(number)) }
@@ -146,7 +147,7 @@ extension AssignmentInput {
 
     @Test(arguments: Assignor.allCases, [true, false])
     func `random histories keep the assignors' properties`(assignor: Assignor, alike: Bool) {
-        for seed in 0..<UInt64(25) {
+        for seed in 0..<sized(9, full: 25) as Range<UInt64> {
             var random = SeededGenerator(seed: seed)
             let counts = (0...seed % 6).map { _ in Int32.random(in: 1...20, using: &random) }
             var input = AssignmentInput([], counts: counts)

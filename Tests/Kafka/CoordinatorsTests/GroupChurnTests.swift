@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSizes
 import Testing
 
 /// Many consumers that come and go, in virtual time.
@@ -55,7 +56,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<24 as Range<UInt64>)
+    @Test(arguments: 0..<sized(9, full: 24) as Range<UInt64>)
     func `under faults no partition has two owners, and replay equals the live state`(
         seed: UInt64
     ) throws {

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import ServerDefaults
+import TestSizes
 import Testing
 
 /// Members, offsets, failures and changes of the lead in random order.
@@ -233,7 +234,7 @@ struct DrawnNumbers {
 }
 
 @Suite struct ReplayTests {
-    @Test(arguments: 0..<20)
+    @Test(arguments: 0..<sized(7, full: 20))
     func `replay of the log makes the group that wrote it`(_ chapter: Int) throws {
         var synced = 0
         for seed in 0..<5 {

@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import TestSizes
 import Testing
 
 /// A shard whose log has transactional records and markers, and can be rewritten and truncated.
@@ -169,7 +170,7 @@ extension GroupCoordinatorShard {
     }
 
     // Redpanda #31483
-    @Test(arguments: 1...40 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(14, full: 40) as ClosedRange<UInt64>)
     func `of racing commits the later record wins, live and after a restart`(seed: UInt64) {
         var state = seed
         func draw(_ bound: Int) -> Int {
@@ -199,7 +200,10 @@ extension GroupCoordinatorShard {
             default: log.rewrite(keeping: draw(4)) { if draw(2) == 0 { endOne() } }
             }
             for shard in [log.shard, log.restarted()] {
-                #expect([0, 1, 2].map(shard.offset) == [0, 1, 2].map { committed[$0] })
+                let partitions: [Int32] = [0, 1, 2]
+                let found: [Int64?] = partitions.map { shard.offset($0) }
+                let expected: [Int64?] = partitions.map { committed[$0] }
+                #expect(found == expected)
                 #expect(shard.unstable == Set(pending.values.flatMap(\.keys)))
             }
         }

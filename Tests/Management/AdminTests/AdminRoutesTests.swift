@@ -35,18 +35,19 @@ import Testing
     @Test func `members are written as JSON`() async {
         let response = await get("/admin/cluster/members")
         #expect(response.status == 200 && response.contentType == "application/json")
-        #expect(
-            response.body == #"{"cluster_id":"c\"1","cluster_uuid":null,"#
-                + #""node_id":1,"metadata_leader":2,"#
-                + #""feature_level":1,"members":["#
-                + #"{"id":1,"kafka_address":"a:1","raft_address":"a:2","rack":"r","#
-                + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":true,"#
-                + #""draining":false,"version":null,"max_feature_level":null,"listeners":[]},"#
-                + #"{"id":2,"kafka_address":"b:1","raft_address":null,"rack":null,"#
-                + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":false,"#
-                + #""draining":false,"version":null,"max_feature_level":null,"listeners":[]}]}"#
-                + "\n"
-        )
+        let parts: [String] = [
+            #"{"cluster_id":"c\"1","cluster_uuid":null,"#,
+            #""node_id":1,"metadata_leader":2,"#,
+            #""feature_level":1,"members":["#,
+            #"{"id":1,"kafka_address":"a:1","raft_address":"a:2","rack":"r","#,
+            #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":true,"#,
+            #""draining":false,"version":null,"max_feature_level":null,"listeners":[]},"#,
+            #"{"id":2,"kafka_address":"b:1","raft_address":null,"rack":null,"#,
+            #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":false,"#,
+            #""draining":false,"version":null,"max_feature_level":null,"listeners":[]}]}"#,
+            "\n",
+        ]
+        #expect(response.body == parts.joined())
     }
 
     @Test func `partitions are written as JSON`() async {

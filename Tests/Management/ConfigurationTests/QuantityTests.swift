@@ -4,12 +4,14 @@ import Testing
 @testable import Configuration
 
 @Suite struct Quantities {
-    @Test(arguments: [
+    private static let sizes: [(String, Int)] = [
         ("0", 0), ("1048576", 1_048_576), ("64KiB", 65_536), ("1GiB", 1 << 30), ("1MB", 1_000_000),
         ("1.5KiB", 1536), ("2 MiB", 2 << 20), ("7B", 7), ("1TiB", 1 << 40), ("10kB", 10_000),
         ("2Gi", 2 << 30), ("2G", 2 << 30), ("2g", 2 << 30), ("512M", 512 << 20), ("1kib", 1024),
         ("2gb", 2_000_000_000),
-    ])
+    ]
+
+    @Test(arguments: sizes)
     func `sizes are read`(_ text: String, _ bytes: Int) {
         #expect(ByteSize.parse(text) == bytes)
     }

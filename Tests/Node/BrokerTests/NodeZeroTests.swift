@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -65,7 +66,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `in a cluster it leads, fails over, votes and is reassigned`(seed: UInt64) throws {
         let cluster = try Self.cluster(seed: seed)
         let zero = cluster.machine(3)

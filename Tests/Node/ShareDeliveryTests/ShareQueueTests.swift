@@ -3,6 +3,7 @@ import ClusterMetadata
 import Compression
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -285,7 +286,7 @@ import Testing
         #expect(next == count)
     }
 
-    @Test(arguments: 1...40 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(12, full: 40) as ClosedRange<UInt64>)
     func `every record is settled once, in its key's order, whatever members and leaders do`(
         seed: UInt64
     ) throws {

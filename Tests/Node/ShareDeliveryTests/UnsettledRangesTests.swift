@@ -1,11 +1,12 @@
 import Bytes
 import Platform
+import TestSizes
 import Testing
 
 @testable import ShareDelivery
 
 @Suite struct UnsettledRangesTests {
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(2, full: 6) as ClosedRange<UInt64>)
     func `pages hold what a list of records would`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         let size = 6_000

@@ -1,4 +1,5 @@
 import Platform
+import TestSizes
 import Testing
 
 @testable import chronik_bench
@@ -15,7 +16,7 @@ import Testing
 
     @Test func `any value is off by less than one percent, never below itself`() {
         var generator = SeededGenerator(seed: 1)
-        for _ in 0..<4_000 {
+        for _ in 0..<sized(600, full: 4_000) {
             let bits = 1 + generator.below(40)
             let value = Int64(generator.next() >> UInt64(64 - bits))
             var histogram = QuantileHistogram()

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @testable import chronik
@@ -54,7 +55,7 @@ import Testing
     }
 
     @Test func `without racks a rebalance is even, with the fewest copies`() {
-        for seed in UInt64(0)..<200 {
+        for seed in UInt64(0)..<sized(50, full: 200) {
             let before = anyLayout(seed: seed, racks: 0, replicas: 3...3)
             let moves = MovePlanner.rebalance(before)
             let after = before.applying(moves)
@@ -72,7 +73,7 @@ import Testing
     }
 
     @Test func `a rebalance uses every rack it can, and a second one moves nothing`() {
-        for seed in UInt64(0)..<200 {
+        for seed in UInt64(0)..<sized(50, full: 200) {
             let before = anyLayout(seed: seed, racks: Int(seed % 5), replicas: 1...3)
             let moves = MovePlanner.rebalance(before)
             let after = before.applying(moves)
@@ -94,7 +95,7 @@ import Testing
     }
 
     @Test func `an interrupted rebalance goes on with the copies that were left`() {
-        for seed in UInt64(0)..<100 {
+        for seed in UInt64(0)..<sized(25, full: 100) {
             let before = anyLayout(seed: seed, racks: 0, replicas: 3...3)
             let moves = MovePlanner.rebalance(before)
             let done = Array(moves.prefix(moves.count / 2))
@@ -116,7 +117,7 @@ import Testing
 
     @Test(arguments: [ReplicaLayout.Node.State.down, .draining])
     func `a rebalance leaves an unavailable node as it is`(state: ReplicaLayout.Node.State) {
-        for seed in UInt64(0)..<50 {
+        for seed in UInt64(0)..<sized(20, full: 50) {
             var before = anyLayout(seed: seed, racks: Int(seed % 4), replicas: 1...3)
             let index = Int(seed) % before.nodes.count
             before.nodes[index].state = state
@@ -128,7 +129,7 @@ import Testing
     }
 
     @Test func `a decommission copies the node's replicas and no others`() throws {
-        for seed in UInt64(0)..<200 {
+        for seed in UInt64(0)..<sized(50, full: 200) {
             let before = anyLayout(seed: seed, racks: Int(seed % 5), replicas: 1...3)
             let leaving: [Int32] = before.nodes.count > 4 ? [1, 3] : [2]
             let moves = try MovePlanner.decommission(leaving, in: before)

@@ -85,6 +85,8 @@ import Testing
             let error = RaftCallError(9, "text", ErrorDetail(code))
             if case .status = error { Issue.record("\(code)") }
         }
-        #expect(Set(Self.all.compactMap { $0.status.detail?.code }).count == 35)
+        let codes = Self.all.compactMap { $0.status.detail?.code }
+        let distinct: Int = Set(codes).count
+        #expect(distinct == 35)
     }
 }

@@ -406,7 +406,10 @@ import Testing
             try await host.close()
         }
         // Those that were closed last may still be on their way out.
-        for _ in 0..<10_000 where try folder.openFiles > 0 { await Task.yield() }
+        for _ in 0..<10_000 {
+            if try folder.openFiles == 0 { break }
+            await Task.yield()
+        }
         #expect(try folder.openFiles == 0)
     }
 }

@@ -174,7 +174,9 @@ import Testing
         let range = log.firstIndex..<log.lastIndex + 1
         let all = try log.entries(in: range, maxBytes: .max)
         #expect(all.map(\.term.rawValue) == Array(model[(base + 1)...]))
-        #expect(Self.indices(all) == (base + 1..<model.count).map(UInt64.init))
+        let kept: Range<Int> = base + 1..<model.count
+        let indices: [UInt64] = kept.map { UInt64($0) }
+        #expect(Self.indices(all) == indices)
     }
 }
 

@@ -1,5 +1,6 @@
 import Bytes
 import Raft
+import TestSizes
 import Testing
 
 @testable import RaftRuntime
@@ -463,7 +464,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<20)
+    @Test(arguments: 0..<sized(7, full: 20))
     func `whatever was damaged, the log comes back as it was settled`(_ seed: Int) throws {
         var generator = Numbers(seed: UInt64(seed))
         var term: UInt64 = 1
@@ -479,7 +480,10 @@ import Testing
             let settled = try written.recover()
             try settled.finishRecovery(applied: .zero, term: .zero)
             let found = try entries(settled)
-            #expect(found.map(\.index) == (0..<found.count).map { LogIndex(UInt64($0) + 1) })
+            let indices: [LogIndex] = found.indices.map { (place: Int) in
+                LogIndex(UInt64(place + 1))
+            }
+            #expect(found.map(\.index) == indices)
             let applied = generator.below(found.count + 1)
             let appliedTerm = applied == 0 ? .zero : found[applied - 1].term
             settled.truncatePrefix(through: LogIndex(UInt64(applied)))
@@ -535,7 +539,7 @@ import Testing
 
     // MARK: Any history
 
-    @Test(arguments: 0..<40)
+    @Test(arguments: 0..<sized(14, full: 40))
     func `whatever was written, the log comes back as it was`(_ seed: Int) throws {
         var generator = Numbers(seed: UInt64(seed))
         written.recordsPerFile = seed % 2 == 0 ? 1 : 2 + generator.below(30)

@@ -50,7 +50,8 @@ import WriteAheadLog
             while try write(to: replica) <= UInt64(place + 1) {}
         }
         let files = groups.compactMap { $0.walStorage?.oldestEntryFile }
-        #expect(files == (1...count).map { UInt64($0) })
+        let successive = [UInt64](1...UInt64(count))
+        #expect(files == successive)
         return groups
     }
 

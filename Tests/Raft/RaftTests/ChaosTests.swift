@@ -1,4 +1,5 @@
 import Foundation
+import TestSizes
 import Testing
 
 @testable import Raft
@@ -194,10 +195,10 @@ import Testing
         #expect(cluster.invariants.violations == [])
     }
 
-    /// A hundred seeds, or the range in RAFT_SEEDS, as in 0-10000.
+    /// The first seeds, or the range in RAFT_SEEDS, as in 0-10000.
     static let seeds: Range<UInt64> = {
-        let bounds = (ProcessInfo.processInfo.environment["RAFT_SEEDS"] ?? "0-100")
+        let bounds = (ProcessInfo.processInfo.environment["RAFT_SEEDS"] ?? "")
             .split(separator: "-").compactMap { UInt64($0) }
-        return bounds.count == 2 ? bounds[0]..<bounds[1] : 0..<100
+        return bounds.count == 2 ? bounds[0]..<bounds[1] : 0..<sized(33, full: 100)
     }()
 }

@@ -1,3 +1,4 @@
+import TestSizes
 import Testing
 
 @testable import Raft
@@ -124,7 +125,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: 0..<sized(7, full: 20) as Range<UInt64>)
     func `random messages trap nowhere`(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: seed))
         let cluster = try SimulatedCluster(voters: 3, seed: seed) { configuration in

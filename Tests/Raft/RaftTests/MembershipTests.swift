@@ -1,3 +1,4 @@
+import TestSizes
 import Testing
 
 @testable import Raft
@@ -152,7 +153,8 @@ import Testing
         var generator = SeededGenerator(seed: 3)
         var membership = Membership(voters: [ReplicaID(1)])
         var changes = 0
-        for _ in 0..<20_000 {
+        let rounds = sized(7_000, full: 20_000)
+        for _ in 0..<rounds {
             let change = randomChange(&generator, isJoint: membership.isJoint)
             guard let next = try? membership.applying(change) else { continue }
             #expect(next.isConsistent, "\(membership) \(change)")
@@ -161,7 +163,7 @@ import Testing
             membership = next
             changes += 1
         }
-        #expect(changes > 5_000)
+        #expect(changes > rounds / 4)
     }
 
     private func randomChange(

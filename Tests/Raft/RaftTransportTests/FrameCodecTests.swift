@@ -2,6 +2,7 @@ import Bytes
 import Platform
 import Raft
 import RaftRuntime
+import TestSizes
 import Testing
 
 @testable import RaftTransport
@@ -32,7 +33,7 @@ import Testing
         return try FrameCodec.decode(header.kind, body)
     }
 
-    @Test(arguments: 1...8)
+    @Test(arguments: 1...sized(2, full: 8))
     func `what is written is read again`(_ seed: UInt64) throws {
         var samples = FrameSamples(seed: seed)
         for _ in 0..<500 {
@@ -56,7 +57,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...4)
+    @Test(arguments: 1...sized(1, full: 4))
     func `no flipped or missing byte goes unnoticed`(_ seed: UInt64) throws {
         var samples = FrameSamples(seed: seed)
         for _ in 0..<40 {
@@ -70,7 +71,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...4)
+    @Test(arguments: 1...sized(1, full: 4))
     func `a damaged body whose checksum is right is an error or another frame`(
         _ seed: UInt64
     ) throws {

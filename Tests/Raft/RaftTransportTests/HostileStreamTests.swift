@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import RaftTransport
@@ -36,7 +37,7 @@ extension Simulations {
             return (wire, node)
         }
 
-        @Test(arguments: 1...3)
+        @Test(arguments: 1...sized(1, full: 3))
         func `one byte at a time is as good as any`(_ seed: UInt64) throws {
             let (wire, node) = Self.served(seed)
             let frames = (0..<20).map { Numbered.frame($0) }
@@ -86,7 +87,7 @@ extension Simulations {
         }
 
         @Test func `garbage closes the connection and is counted`() throws {
-            for seed in UInt64(1)...20 {
+            for seed in UInt64(1)...sized(7, full: 20) {
                 let (wire, node) = Self.served(seed)
                 var generator = SeededGenerator(seed: seed)
                 let garbage = (0..<100).map { _ in UInt8(truncatingIfNeeded: generator.next()) }

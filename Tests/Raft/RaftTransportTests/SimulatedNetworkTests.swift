@@ -3,6 +3,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import RaftTransport
@@ -33,12 +34,12 @@ extension Simulations {
             zip(numbers, numbers.dropFirst()).allSatisfy { $0 < $1 }
         }
 
-        @Test(arguments: 1...10)
+        @Test(arguments: 1...sized(2, full: 10))
         func `without faults every frame arrives, in order`(_ seed: UInt64) {
             Self.deliver(over: Wire(seed: seed, nodes: 3))
         }
 
-        @Test(arguments: 1...10)
+        @Test(arguments: 1...sized(2, full: 10))
         func `over ways that lose packets every frame arrives, in order and later`(_ seed: UInt64) {
             let wire = Wire(seed: seed, nodes: 3)
             for (from, to) in [(1, 2), (2, 3), (3, 1)] as [(UInt64, UInt64)] {
@@ -143,7 +144,7 @@ extension Simulations {
             return (wire, numbers(two, from: 1))
         }
 
-        @Test(arguments: 1...60)
+        @Test(arguments: 1...sized(15, full: 60))
         func `whatever happens, frames arrive in order or not at all`(_ seed: UInt64) {
             _ = Self.chaos(seed)
         }
@@ -192,10 +193,9 @@ extension Simulations {
         @Test func `an overflow is reported by itself, once until the report is made`() {
             let wire = Wire(seed: 4)
             let (one, two) = wire.bootPair { $0.maxQueuedBytes = 1 << 20 }
+            let frame = Numbered.messages(1, bytes: 50_000)
             for round in 1...3 {
-                for _ in 0..<100 {
-                    one.transport.send(Numbered.messages(1, bytes: 50_000), to: two.id)
-                }
+                for _ in 0..<100 { one.transport.send(frame, to: two.id) }
                 #expect(wire.run { one.recorder.seen.unreachable.count == round })
                 let sent = "raft_transport_frames_sent_total{stream=\"messages\"}"
                 let before = one.count(sent)

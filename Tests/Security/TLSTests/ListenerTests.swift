@@ -83,7 +83,13 @@ extension Machine {
     }
 
     private static func pattern(_ count: Int) -> [UInt8] {
-        (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
+        // The pattern repeats after 64 KiB, and copying is far cheaper than computing.
+        var bytes: [UInt8] = (0..<min(count, 65_536)).map { (index: Int) in
+            UInt8(truncatingIfNeeded: index &* 31 &+ index >> 8)
+        }
+        while bytes.count < count { bytes += bytes }
+        bytes.removeLast(bytes.count - count)
+        return bytes
     }
 
     @Test(arguments: ListenerTLSSettings.ClientAuthentication.allCases)

@@ -28,7 +28,13 @@ import Testing
 
     /// Bytes of which no block equals another.
     private static func pattern(_ count: Int, seed: UInt8) -> [UInt8] {
-        (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) ^ seed }
+        // The pattern repeats after 64 KiB, and copying is far cheaper than computing.
+        var bytes: [UInt8] = (0..<min(count, 65_536)).map { (index: Int) in
+            UInt8(truncatingIfNeeded: index &* 31 &+ index >> 8) ^ seed
+        }
+        while bytes.count < count { bytes += bytes }
+        bytes.removeLast(bytes.count - count)
+        return bytes
     }
 
     @Test func `much data goes both ways at the same time`() async throws {

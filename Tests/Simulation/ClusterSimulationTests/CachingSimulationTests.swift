@@ -1,6 +1,7 @@
 import KafkaHistory
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -12,7 +13,7 @@ extension ClusterSimulationTests {
         plan.hasWriteCaching = true
         var hasLosses = false
         let outcome = ClusterRun.play(plan) { world, _ in
-            _ = world.simulation.run(for: .seconds(2))
+            _ = world.simulation.run(for: .seconds(sized(1, full: 2)))
             world.record(.fault("power cut"))
             for node in world.nodes.prefix(crashed) { node.cutPower() }
             for node in world.nodes.prefix(crashed) { node.start() }

@@ -1,4 +1,5 @@
 import Platform
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -16,7 +17,7 @@ import Testing
     }
 
     /// `make test-simulation` plays more.
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `a cluster becomes whole again and has lost nothing`(seed: UInt64) {
         let outcome = Self.play(ClusterPlan(seed: seed, seconds: 3))
         #expect(outcome.produced > 0)
@@ -24,7 +25,8 @@ import Testing
 
     /// Tests/Cluster/test_simulator.py compares long runs, and runs of different processes.
     @Test func `two runs of one seed are the same to the last event, and another's are not`() {
-        let runs = [13, 13, 11].map { Self.play(ClusterPlan(seed: $0, seconds: 2)) }
+        let seconds: Int64 = sized(1, full: 2)
+        let runs = [13, 13, 11].map { Self.play(ClusterPlan(seed: $0, seconds: seconds)) }
         #expect(runs[0].trace == runs[1].trace)
         #expect(runs[0].steps == runs[1].steps)
         #expect(runs[0].produced == runs[1].produced)
@@ -33,7 +35,7 @@ import Testing
 
     @Test
     func `a course has faults several times in ten minutes, and time for them passes only then`() {
-        for seed in 1...50 {
+        for seed in 1...sized(3, full: 50) {
             var generator = SeededGenerator(seed: UInt64(seed))
             let course = Course(seconds: 600, from: .seconds(7), &generator)
             #expect(course.episodeCount >= 4)
@@ -57,7 +59,7 @@ import Testing
 
     @Test(arguments: [(minutes: 59, hasNights: false), (minutes: 600, hasNights: true)])
     func `only a run of an hour and more has nights`(minutes: Int64, hasNights: Bool) {
-        for seed in 1...50 {
+        for seed in 1...sized(3, full: 50) {
             var generator = SeededGenerator(seed: UInt64(seed))
             let course = Course(seconds: 60 * minutes, from: 0, &generator)
             var longest: Int64 = 0

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -26,7 +27,7 @@ extension ClusterSimulationTests {
     }
 
     @Test func `a write to a topic that the operator has not promoted is found`() {
-        var plan = ClusterPlan(seed: 3, seconds: 3, faults: [])
+        var plan = ClusterPlan(seed: 3, seconds: sized(2, full: 3), faults: [])
         plan.link = LinkChoices(cutOver: .failover, setback: .never)
         let outcome = LinkRun.play(plan) { source, target in
             let other = LinkOperator(on: target, from: source)

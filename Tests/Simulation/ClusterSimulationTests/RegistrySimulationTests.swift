@@ -6,6 +6,7 @@ import Registry
 import SchemaRegistry
 import Simulator
 import Synchronization
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -60,7 +61,7 @@ extension ClusterSimulationTests {
             }
             send("POST", "subjects/held/versions", field: "first")
             #expect(take(1) == ["subjects"])
-            platform.holdUp(workers: "compare-large", for: .seconds(10))
+            platform.holdUp(workers: "compare-large", for: .seconds(sized(2, full: 10)))
             for number in 0..<9 {
                 let path = "compatibility/subjects/held/versions"
                 send("POST", path, field: "large\(number)", padding: SchemaJob.smallBytes)
@@ -71,8 +72,11 @@ extension ClusterSimulationTests {
             send("POST", "subjects/held", field: "first", padding: SchemaJob.smallBytes)
             send("POST", "subjects/held/versions", field: "first")
             send("POST", "subjects/held/versions", field: "second")
-            #expect(take(5) == Array(repeating: "subjects", count: 5))
-            #expect(take(8) == Array(repeating: "compatibility", count: 8))
+            let small = [String](repeating: "subjects", count: 5)
+            let large = [String](repeating: "compatibility", count: 8)
+            #expect(take(5) == small)
+            let compared: [String] = take(8)
+            #expect(compared == large)
         }
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }

@@ -3,6 +3,7 @@ import KafkaHistory
 import Platform
 import Simulator
 import Synchronization
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -28,7 +29,7 @@ extension ClusterSimulationTests {
         return outcome
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `a node killed after a topic was deleted has lost nothing that counts`(seed: UInt64) {
         _ = play(seed: seed, faults: .kills) { world, _ in
             let node = world.nodes[Int(seed) % 3]
@@ -46,7 +47,7 @@ extension ClusterSimulationTests {
         }
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `a node that comes back while leaders change soon has the metadata`(seed: UInt64) {
         _ = play(seed: seed, faults: .kills) { world, _ in
             let node = world.nodes[2]
@@ -66,7 +67,7 @@ extension ClusterSimulationTests {
         }
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `a wiped node that is replaced behind a partition comes back`(seed: UInt64) {
         let outcome = play(seed: seed, faults: .wipes) { world, injector in
             let (node, network) = (world.nodes[2], world.simulation.network)
@@ -84,7 +85,7 @@ extension ClusterSimulationTests {
         #expect(outcome.replaced == 1)
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `a node whose whole log is damaged away is replaced, and nothing else is lost`(
         seed: UInt64
     ) {

@@ -1,6 +1,7 @@
 import KafkaHistory
 import Platform
 import ShareDelivery
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -13,7 +14,8 @@ extension ClusterSimulationTests {
             world.record(.fault("a script of kills"))
             for node in world.nodes {
                 let before = world.counts.deliveries
-                world.expect("records are delivered") { world.counts.deliveries >= before + 30 }
+                let wanted = before + sized(10, full: 30)
+                world.expect("records are delivered") { world.counts.deliveries >= wanted }
                 node.kill()
                 node.start()
                 world.expect("the node is back") { node.isUp }
@@ -27,13 +29,14 @@ extension ClusterSimulationTests {
         reaching marks: [CoverageMark],
         where fits: (SharePlan, ClusterShape) -> Bool
     ) throws {
-        let plans = (1...2_000 as ClosedRange<UInt64>).lazy.map { seed in
+        let plans = (1...20_000 as ClosedRange<UInt64>).lazy.map { seed in
             var plan = ClusterPlan(seed: seed, faults: [])
             plan.hasShareGroups = true
             return plan
         }
         let found = plans.first { plan in
             let world = ClusterWorld(plan, narrate: nil)
+            guard sized(world.widePartitions.isEmpty, full: true) else { return false }
             return world.shares.map { fits($0, world.shape) } ?? false
         }
         let outcome = ClusterRun.play(try #require(found)) { world, _ in
@@ -55,8 +58,11 @@ extension ClusterSimulationTests {
 
     @Test func `a compacted queue keeps its jobs, and its letters go in no circle`() throws {
         try playQueues(reaching: [.compactionHeld, .deadLetterCircleBroken]) { plan, _ in
-            plan.queue.isCompacted && plan.groups[0].topics.contains(SharePlan.deadLetters)
-                && plan.groups[0].rules.delay > 0
+            let rules = plan.groups[0].rules
+            // A letter must fail as often as its job did before it could go in a circle.
+            let failsSoon = plan.queue.hasPoison && rules.deliveryLimit == 2 && rules.backoff < 100
+            return plan.queue.isCompacted && plan.groups[0].topics.contains(SharePlan.deadLetters)
+                && rules.delay > 0 && sized(failsSoon, full: true)
         }
     }
 

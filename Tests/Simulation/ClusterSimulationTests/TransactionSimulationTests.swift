@@ -1,4 +1,5 @@
 import Platform
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -21,10 +22,13 @@ extension ClusterSimulationTests {
             },
             maxFetchBytes: 1
         )
+        let commits = sized(2, full: 4)
         let outcome = ClusterRun.play(plan) { world, _ in
             for node in world.nodes {
                 let before = world.counts.transactions
-                world.expect("transactions commit") { world.counts.transactions >= before + 4 }
+                world.expect("transactions commit") {
+                    world.counts.transactions >= before + commits
+                }
                 if node.id == 2 { node.stop() } else { node.kill() }
                 world.expect("the node is down") { node.state == .down }
                 world.pass(.milliseconds(500))
@@ -36,6 +40,6 @@ extension ClusterSimulationTests {
             }
         }
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
-        #expect(outcome.transactions >= 12)
+        #expect(outcome.transactions >= 3 * commits)
     }
 }

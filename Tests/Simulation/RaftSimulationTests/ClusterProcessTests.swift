@@ -1,15 +1,17 @@
 import ClusterSimulation
+import TestSizes
 import Testing
 
 /// Simulated clusters in processes of their own, as `chronik-sim cluster` plays them.
 @Suite struct ClusterProcessTests {
     /// Tests/Cluster/test_simulator.py compares processes with each other.
     @Test func `a seed is the same run in a process of its own and among others`() async throws {
-        let arguments = ["cluster", "--seeds", "1-2", "--seconds", "2", "--tally"]
+        let seconds: Int64 = sized(1, full: 2)
+        let arguments = ["cluster", "--seeds", "1-2", "--seconds", "\(seconds)", "--tally"]
         let lines = try await ChronikSim.said(by: arguments).prefix(2)
         // In this process, backwards.
         let here = (1...2 as ClosedRange<UInt64>).reversed().map { seed in
-            "\(seed) \(ClusterRun.play(ClusterPlan(seed: seed, seconds: 2)).trace)"
+            "\(seed) \(ClusterRun.play(ClusterPlan(seed: seed, seconds: seconds)).trace)"
         }
         let traces = lines.map {
             $0.split(separator: " ").prefix(2).joined(separator: " ")

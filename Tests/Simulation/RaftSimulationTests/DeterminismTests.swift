@@ -1,26 +1,29 @@
 import RaftSimulation
+import TestSizes
 import Testing
 
 /// One seed is one run: whatever the process, its hash seed, and what it played before.
 @Suite struct DeterminismTests {
     @Test func `a seed is the same run in every process, alone or among others`() async throws {
-        let together = try await ChronikSim.said(by: ["groups", "--tally", "--seeds", "1-30"])
-        #expect(together.count == 30)
+        let last: Int = sized(10, full: 30)
+        let together = try await ChronikSim.said(by: ["groups", "--tally", "--seeds", "1-\(last)"])
+        #expect(together.count == last)
         let alike = try await ChronikSim.said(
-            by: ["groups", "--tally", "--seeds", "1-30"],
+            by: ["groups", "--tally", "--seeds", "1-\(last)"],
             hashesAlike: true
         )
         #expect(together == alike)
-        for seed in [30, 7, 1] {
+        for seed in [last, 7, 1] {
             let alone = try await ChronikSim.said(by: ["groups", "--tally", "--seeds", "\(seed)"])
             #expect(alone == [together[seed - 1]])
         }
         // In this process, backwards.
-        let here = (1...30).reversed().map { seed in
+        let here: [String] = (1...last).reversed().map { seed in
             let outcome = Simulation(SimulationPlan(seed: UInt64(seed))).run()
             return "\(seed) \(String(outcome.trace, radix: 16)) ok"
         }
-        #expect(together.map(String.init) == here.reversed())
+        let there: [String] = together.reversed().map { String($0) }
+        #expect(there == here)
     }
 
     @Test func `a run is narrated in the same words in every process`() async throws {

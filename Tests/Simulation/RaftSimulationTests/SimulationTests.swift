@@ -1,4 +1,5 @@
 import Foundation
+import TestSizes
 import Testing
 
 @testable import RaftSimulation
@@ -10,7 +11,7 @@ import Testing
         return outcome.violations.map { "\($0); \(plan.command)" }
     }
 
-    @Test(arguments: 1...20)
+    @Test(arguments: 1...sized(7, full: 20))
     func `a fixed seed breaks no invariant`(seed: UInt64) {
         #expect(violations(SimulationPlan(seed: seed, events: 1_500)) == [])
     }
@@ -18,14 +19,14 @@ import Testing
     @Test func `fresh seeds break no invariant`() {
         let commit = ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
         let first = (1 << 32) + 40 * commit
-        for seed in first..<(first + 40) {
+        for seed in first..<(first + sized(14, full: 40)) {
             #expect(violations(SimulationPlan(seed: seed)) == [])
         }
     }
 
     @Test(arguments: 1...7)
     func `groups of any size stand all faults at once`(replicas: Int) {
-        for seed in UInt64(1)...3 {
+        for seed in UInt64(1)...sized(1, full: 3) {
             let plan = SimulationPlan(seed: seed, replicas: replicas, faults: .all)
             #expect(violations(plan) == [])
         }
@@ -34,7 +35,7 @@ import Testing
     @Test(arguments: Faults.names.map(\.name))
     func `each kind of fault alone is stood`(name: String) throws {
         let faults = try #require(Faults(name))
-        for seed in UInt64(1)...2 {
+        for seed in UInt64(1)...sized(1, full: 2) {
             #expect(violations(SimulationPlan(seed: seed, faults: faults)) == [])
         }
     }
@@ -52,7 +53,7 @@ import Testing
     }
 
     @Test func `one seed is one run, bit by bit`() {
-        for seed in UInt64(1)...5 {
+        for seed in UInt64(1)...sized(2, full: 5) {
             let plan = SimulationPlan(seed: seed, faults: .all)
             let outcome = Simulation(plan).run()
             #expect(outcome == Simulation(plan).run())

@@ -1,5 +1,6 @@
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 extension Simulations {
@@ -11,7 +12,7 @@ extension Simulations {
             let acknowledged: Int
         }
 
-        @Test(arguments: 1...4)
+        @Test(arguments: 1...sized(1, full: 4))
         func `two runs of one seed are the same to the last event`(_ seed: UInt64) {
             let first = Self.run(seed)
             #expect(first.acknowledged > 0)

@@ -1,6 +1,7 @@
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 extension Simulations {
@@ -40,7 +41,7 @@ extension Simulations {
             #expect(world.ledger.violations == [], "seed \(seed)")
         }
 
-        @Test(arguments: 1...10)
+        @Test(arguments: 1...sized(3, full: 10))
         func `a full disk refuses records and takes them again once it has free space`(
             _ seed: UInt64
         ) {
@@ -53,7 +54,7 @@ extension Simulations {
             Self.check(world, seed)
         }
 
-        @Test(arguments: 1...10)
+        @Test(arguments: 1...sized(3, full: 10))
         func `a power cut while the disk is full loses nothing`(_ seed: UInt64) {
             let world = Self.serving(seed)
             #expect(Self.fill(world), "seed \(seed)")
@@ -64,7 +65,7 @@ extension Simulations {
             Self.check(world, seed)
         }
 
-        @Test(arguments: 1...6)
+        @Test(arguments: 1...sized(2, full: 6))
         func `after a failed fdatasync of the log nothing is acknowledged`(_ seed: UInt64) {
             let world = Self.serving(seed)
             let hasFailed = Flag()
@@ -122,7 +123,7 @@ extension Simulations {
             Self.check(world, seed)
         }
 
-        @Test(arguments: 1...5)
+        @Test(arguments: 1...sized(2, full: 5))
         func `a disk that lies about fdatasync is found out`(_ seed: UInt64) {
             let world = World(seed: seed)
             world.disk.lies.aboutSync = true

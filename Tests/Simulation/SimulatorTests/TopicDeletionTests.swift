@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 extension Simulations {
@@ -11,7 +12,7 @@ extension Simulations {
     @Suite struct TopicDeletionTests {
         private static let name = "gone"
 
-        @Test(arguments: 1...12)
+        @Test(arguments: 1...sized(4, full: 12))
         func `nothing of a deleted topic comes back in one of its name`(_ seed: UInt64) {
             // Without undo the power fails while files are removed, with it while they are kept.
             let configs = seed % 2 == 0 ? ["undo.retention.ms": "0"] : [:]

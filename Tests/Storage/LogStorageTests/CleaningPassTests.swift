@@ -2,6 +2,7 @@ import Bytes
 import Compression
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import KafkaProtocol
@@ -27,7 +28,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...12 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(4, full: 12) as ClosedRange<UInt64>)
     func `what survives depends on records and decisions alone`(seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)
         let (tight, spacious, late) = (
@@ -49,7 +50,7 @@ import Testing
         #expect(!late.state.needsCleaning)
     }
 
-    @Test(arguments: 1...12 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(4, full: 12) as ClosedRange<UInt64>)
     func `no deleted key returns wherever the power is cut`(seed: UInt64) async throws {
         var random = SeededGenerator(seed: seed)
         // Retention keeps segments of different ages apart, so a pass has several rewrites.

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -49,7 +50,7 @@ import Testing
         return found
     }
 
-    @Test(arguments: 0..<30 as Range<UInt64>)
+    @Test(arguments: 0..<sized(10, full: 30) as Range<UInt64>)
     func `each extent reads back, and no changed bit does`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         var builder = ObjectBuilder(name: Self.name, blockBytes: 1 + random.below(1_500))

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -83,7 +84,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: 0..<sized(12, full: 40) as Range<UInt64>)
     func `every offset is in the object of its last accepted upload`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         var (log, model) = (RemoteLog(), Model())

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -88,7 +89,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<12 as Range<UInt64>)
+    @Test(arguments: 0..<sized(4, full: 12) as Range<UInt64>)
     func `a read gives the first batch at or after its offset, also after a restart`(
         seed: UInt64
     ) throws {

@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -161,7 +162,7 @@ import Testing
 
     /// Leaders alternate and clean at different times, uploads arrive late, and half of the logs are
     /// compacted before their first upload.
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(2, full: 6) as ClosedRange<UInt64>)
     func `every manifest restores the committed table`(seed: UInt64) async throws {
         var generator = SeededGenerator(seed: seed)
         let group = try TieredReplicas(segmentBytes: [400, 1_500, 1 << 20])

@@ -196,7 +196,9 @@ import Testing
             plan.absorbExtents(of: tiered.log, maxBytes: limit, now: 50_000)
             try tiered.upload(plan.start.rawValue..<end)
         }
-        #expect((1_000...1_024 + 176 / 8 + 4).contains(tiered.log.remote.extents.count))
+        let most: Int = 1_024 + 176 / 8 + 4
+        let count: Int = tiered.log.remote.extents.count
+        #expect(count >= 1_000 && count <= most)
     }
 
     @Test func `an extent that would outlive its retention is not absorbed`() throws {

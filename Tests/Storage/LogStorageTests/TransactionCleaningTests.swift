@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -125,7 +126,7 @@ import Testing
     }
 
     /// Replicas differ in segments, key maps, restarts and the decisions that they clean after.
-    @Test(arguments: 1...8 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(3, full: 8) as ClosedRange<UInt64>)
     func `replicas end with the same records and markers, and the committed table`(
         seed: UInt64
     ) async throws {

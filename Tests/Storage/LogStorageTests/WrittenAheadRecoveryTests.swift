@@ -2,6 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import LogStorage
@@ -54,7 +55,7 @@ import Testing
         #expect(change > 100)
     }
 
-    @Test(arguments: 1...40 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(14, full: 40) as ClosedRange<UInt64>)
     func `no order of writes, failures and power cuts loses a referenced batch`(
         seed: UInt64
     ) throws {

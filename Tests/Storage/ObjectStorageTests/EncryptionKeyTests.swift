@@ -30,6 +30,8 @@ import Testing
 
     @Test func `different inputs get different nonces`() {
         let inputs = [(plaintext, context), (plaintext, plaintext), (context, context)]
-        #expect(Set(inputs.map { key.encrypt($0, context: $1).prefix(12) }).count == 3)
+        let nonces = inputs.map { key.encrypt($0, context: $1).prefix(12) }
+        let distinct: Int = Set(nonces).count
+        #expect(distinct == 3)
     }
 }

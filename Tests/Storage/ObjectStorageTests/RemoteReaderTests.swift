@@ -159,7 +159,9 @@ import Testing
             whole.clamped(to: .zero..<Offset(10)), sample.store(new),
             whole.clamped(to: Offset(20)..<Offset(30)),
         ].compactMap { $0 }
-        #expect(try sample.consumeAll().batches == old[..<10] + new + old[20...])
+        var expected = old
+        expected.replaceSubrange(10..<20, with: new)
+        #expect(try sample.consumeAll().batches == expected)
     }
 
     @Test func `a gap moves a consumer no further than its extent`() throws {

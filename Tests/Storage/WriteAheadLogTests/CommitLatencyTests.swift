@@ -130,6 +130,7 @@ import Testing
         harness.files.failure = { _, _ in nil }
         submit(.entry, bytes: 200 << 10)
         harness.machine.settle()
-        #expect(harness.logSizes == [1 << 20, 2 << 20])
+        let sizes: [Int] = [1 << 20, 2 << 20]
+        #expect(harness.logSizes == sizes)
     }
 }

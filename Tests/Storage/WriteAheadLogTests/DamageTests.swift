@@ -1,6 +1,7 @@
 import Bytes
 import Foundation
 import Platform
+import TestSizes
 import Testing
 
 @testable import WriteAheadLog
@@ -33,7 +34,8 @@ import Testing
         ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
 
     private static var cases: Int {
-        ProcessInfo.processInfo.environment["CHRONIK_DAMAGE_CASES"].flatMap(Int.init) ?? 5_000
+        ProcessInfo.processInfo.environment["CHRONIK_DAMAGE_CASES"].flatMap(Int.init)
+            ?? sized(1_700, full: 5_000)
     }
 
     @Test func `a damaged log is cut, refused or served intact`() throws {

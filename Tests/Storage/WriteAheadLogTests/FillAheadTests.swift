@@ -51,7 +51,7 @@ import Testing
             #expect(harness.sizes(".new").reduce(0, +) <= log.metrics.bytes.current * 6 / 5)
             harness.write()
         }
-        #expect(harness.logSizes == [1 << 20, 1 << 20])
+        #expect(harness.logSizes == [Int](repeating: 1 << 20, count: 2))
     }
 
     @Test func `a start removes a file that is half filled, and the log goes on`() throws {

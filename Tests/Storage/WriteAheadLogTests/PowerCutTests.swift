@@ -1,5 +1,6 @@
 import Foundation
 import Platform
+import TestSizes
 import Testing
 
 @testable import WriteAheadLog
@@ -11,7 +12,8 @@ import Testing
 @Suite struct PowerCutTests {
     /// `CHRONIK_POWER_CUT_SEEDS` sets how many.
     private static let seeds =
-        ProcessInfo.processInfo.environment["CHRONIK_POWER_CUT_SEEDS"].flatMap(Int.init) ?? 10
+        ProcessInfo.processInfo.environment["CHRONIK_POWER_CUT_SEEDS"].flatMap(Int.init)
+        ?? sized(3, full: 10)
 
     @Test(arguments: 0..<seeds)
     func `a power cut at any operation loses nothing acknowledged`(_ seed: Int) throws {
@@ -72,8 +74,10 @@ import Testing
         }
         let start = try #require(kept.firstIndex(of: first), "seed \(seed)")
         #expect(start <= released, "seed \(seed): begins at \(start), released \(released)")
-        #expect(Array(kept[start...].prefix(found.count)) == found, "seed \(seed)")
-        #expect(start + found.count >= durable, "seed \(seed): durable \(durable)")
+        let expected = [Int](kept[start...].prefix(found.count))
+        #expect(expected == found, "seed \(seed)")
+        let end: Int = start + found.count
+        #expect(end >= durable, "seed \(seed): durable \(durable)")
     }
 
     private static func work(

@@ -34,7 +34,7 @@ import Testing
         harness.configuration.firstFileBytes = 8 << 20
         try harness.open()
         repeat { harness.write(600) } while try lastPosition(harness).offset < 6 << 20
-        try #require(harness.logSizes == [8 << 20, 8 << 20])
+        try #require(harness.logSizes == [Int](repeating: 8 << 20, count: 2))
         let (all, before) = (harness.submitted, harness.files.bytesRead)
         try harness.open()
         #expect(harness.found == all)
@@ -192,7 +192,9 @@ import Testing
             harness.write(3)
             let copy = LogHarness(seed: UInt64(round), harness.files.duplicate())
             try copy.open()
-            #expect(copy.found.suffix(3) == harness.submitted.suffix(3))
+            let found: [Int] = copy.found.suffix(3)
+            let submitted: [Int] = harness.submitted.suffix(3)
+            #expect(found == submitted)
         }
     }
 

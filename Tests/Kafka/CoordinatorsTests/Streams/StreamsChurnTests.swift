@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import TestSizes
 import Testing
 
 /// A stream thread as Java's client behaves: it takes its time over an assignment, and reports its
@@ -69,7 +70,7 @@ private final class ModelThread {
 @Suite struct StreamsChurnTests {
     private static let tick: Int64 = 500
 
-    @Test(arguments: 0..<12 as Range<UInt64>)
+    @Test(arguments: 0..<sized(4, full: 12) as Range<UInt64>)
     func `no active task is on two members, and no task is twice in a process`(seed: UInt64) throws
     {
         var random = SeededGenerator(seed: seed)

@@ -1,4 +1,5 @@
 import Platform
+import TestSizes
 import Testing
 
 @testable import Coordinators
@@ -25,7 +26,7 @@ import Testing
         Set((tasks ?? []).filter { $0.role == .active }.map(\.id))
     }
 
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: 0..<sized(14, full: 40) as Range<UInt64>)
     func `every task is active once, in balance, and moves only for balance`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         let subtopologies = (0...random.below(4)).map {

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import ServerDefaults
+import TestSizes
 import Testing
 
 @testable import Coordinators
@@ -10,7 +11,7 @@ import Testing
         TopicPartition(topic: "p\($0 / 2)", partition: $0)
     }
 
-    @Test(arguments: 0..<30 as Range<UInt64>)
+    @Test(arguments: 0..<sized(10, full: 30) as Range<UInt64>)
     func `replay equals live state under random requests and faults`(seed: UInt64) throws {
         var numbers = DrawnNumbers(state: seed)
         let harness = TransactionHarness { $0.options.idExpiration = 15_000 }

@@ -7,6 +7,7 @@ import LogStorage
 import ObjectStorage
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Backup
@@ -169,7 +170,7 @@ import Testing
     // AutoMQ #3198: a 503 during recovery ended it.
     @Test func `faults of the store and crashes only delay a restore`() throws {
         let saved = try Saved()
-        for seed in UInt64(1)...6 {
+        for seed in sized([1, 2, 3, 6], full: [1, 2, 3, 4, 5, 6]) as [UInt64] {
             let new = try TieredCluster.empty(
                 seed % 2 == 0 ? 3 : 1,
                 seed: seed,

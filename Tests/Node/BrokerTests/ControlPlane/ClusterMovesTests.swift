@@ -8,6 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -40,7 +41,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 3]) as [UInt64])
     func `a planned stop hands everything over, and the shares are even again after it`(
         seed: UInt64
     ) throws {
@@ -150,7 +151,7 @@ import Testing
         #expect(try end() == before)
     }
 
-    @Test(arguments: [6, 7, 8, 9] as [UInt64])
+    @Test(arguments: sized([6], full: [6, 7, 8, 9]) as [UInt64])
     func `a partition moves under load and keeps its records`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed)
         try cluster.createTopic("orders", on: [[1, 2]])
@@ -184,7 +185,7 @@ import Testing
         try load.finish()
     }
 
-    @Test(arguments: [26, 27, 28] as [UInt64])
+    @Test(arguments: sized([26], full: [26, 27, 28]) as [UInt64])
     func `who came back keeps its records through a crash, whatever old metadata says`(
         seed: UInt64
     ) throws {

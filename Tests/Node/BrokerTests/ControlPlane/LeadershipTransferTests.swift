@@ -7,6 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import ControlPlane
@@ -45,7 +46,7 @@ import Testing
         return lost
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `a request to take over that is lost is made again`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
         let leader = try cluster.leader()
@@ -60,7 +61,7 @@ import Testing
         #expect(milliseconds < 400)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `a transfer that Raft gave up is tried again while the target keeps up`(
         seed: UInt64
     ) throws {

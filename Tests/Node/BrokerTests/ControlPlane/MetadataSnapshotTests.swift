@@ -1,6 +1,7 @@
 import ClusterMetadata
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 /// The log of the metadata is cut, and what it said is not lost.
@@ -12,7 +13,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `nodes start from a log that begins with a snapshot`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed, metadataSnapshotRecords: 40)
         // Kept topics would make the snapshot, and so the log, larger.

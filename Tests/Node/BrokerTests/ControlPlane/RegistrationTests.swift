@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -97,7 +98,7 @@ import Testing
         return cluster
     }
 
-    @Test(arguments: 21...24 as ClosedRange<UInt64>)
+    @Test(arguments: 21...sized(21, full: 24) as ClosedRange<UInt64>)
     func `once five are configured to vote, two of the first three may go`(seed: UInt64) throws {
         let cluster = try Self.growing(seed: seed)
         let third = cluster.machine(3)

@@ -7,6 +7,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -162,7 +163,7 @@ import Testing
         try expect([1, 3], on: [1, 3], cluster)
     }
 
-    @Test(arguments: [11, 12, 13] as [UInt64])
+    @Test(arguments: sized([11], full: [11, 12, 13]) as [UInt64])
     func `a majority that returns after an unclean election is quarantined and refilled`(
         seed: UInt64
     ) throws {
@@ -190,7 +191,7 @@ import Testing
         )
     }
 
-    @Test(arguments: [11, 12, 13] as [UInt64])
+    @Test(arguments: sized([11], full: [11, 12, 13]) as [UInt64])
     func `the quarantine has the records that a killed stale replica had only in its WAL`(
         seed: UInt64
     ) throws {

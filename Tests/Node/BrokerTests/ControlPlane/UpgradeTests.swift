@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -44,7 +45,7 @@ import Testing
         return try cluster.ask(request, version: version)
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3, 4]) as [UInt64])
     func `no node of a new cluster serves below the newest level`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed, starts: false)
         for machine in cluster.machines { machine.start() }
@@ -73,7 +74,7 @@ import Testing
         #expect(refusal?.description.hasPrefix("feature level 5 is finalized, but node 1") == true)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `the level rises after the last upgrade, also when one was taken back`(seed: UInt64) throws
     {
         let cluster = try Self.heldCluster(seed: seed)

@@ -6,6 +6,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -128,7 +129,7 @@ import Testing
         return (joined.memberId, joined.generationId)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `a group goes on with another coordinator`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed, partition: Self.offsets)
         let leader = try cluster.leader()
@@ -150,7 +151,7 @@ import Testing
         #expect(try Self.committed(next) == 42)
     }
 
-    @Test(arguments: 1...8 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(3, full: 8) as ClosedRange<UInt64>)
     func `what is committed while a coordinator reads its segments is not missed`(
         seed: UInt64
     ) throws {

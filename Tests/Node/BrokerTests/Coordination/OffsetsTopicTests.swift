@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -166,7 +167,7 @@ import Testing
         return last
     }
 
-    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(1, full: 5) as ClosedRange<UInt64>)
     func `the log of groups is cut while commits go on, and none of them is undone`(
         seed: UInt64
     ) throws {
@@ -203,7 +204,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(2, full: 5) as ClosedRange<UInt64>)
     func `a group whose first commit is under way when the log is to be cut is not lost`(
         seed: UInt64
     ) throws {
@@ -303,7 +304,7 @@ import Testing
         #expect(try Self.committed(0, of: group, in: cluster) == -1)
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
     func `an offset fetch right behind its commit returns the new offset`(
         seed: UInt64
     ) throws {

@@ -65,7 +65,7 @@ final class NodeCluster: @unchecked Sendable {
 
     var up: [Machine] { machines.filter { $0.node != nil && $0.platform?.isOn == true } }
 
-    /// Runs until a condition holds, which is looked at after each millisecond.
+    /// Runs until a condition holds, which is looked at after each millisecond with an event.
     func eventually(
         _ what: String,
         seconds: Int64 = 60,
@@ -73,8 +73,12 @@ final class NodeCluster: @unchecked Sendable {
         _ isDone: () -> Bool
     ) throws {
         let deadline = simulation.clock.monotonicNanoseconds + .seconds(seconds)
+        var checkedSteps = -1
         while simulation.clock.monotonicNanoseconds < deadline {
-            if isDone() { return }
+            if simulation.steps != checkedSteps {
+                checkedSteps = simulation.steps
+                if isDone() { return }
+            }
             _ = simulation.run(for: .milliseconds(1))
         }
         let done = isDone()

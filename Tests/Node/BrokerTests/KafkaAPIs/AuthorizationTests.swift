@@ -199,14 +199,16 @@ import Testing
         metadata.includeTopicAuthorizedOperations = true
         metadata.includeClusterAuthorizedOperations = true
         let response = try secured.ask(metadata, version: 10)
-        #expect(response.topics.map(\.topicAuthorizedOperations) == [3_576 - 16])
+        let onTopic: Int32 = 3_576 - 16
+        #expect(response.topics.map(\.topicAuthorizedOperations) == [onTopic])
         #expect(response.clusterAuthorizedOperations == 0)
         let paged = try secured.ask(DescribeTopicPartitionsRequest(), version: 0)
-        #expect(paged.topics.map(\.topicAuthorizedOperations) == [3_576 - 16])
+        #expect(paged.topics.map(\.topicAuthorizedOperations) == [onTopic])
         var groups = DescribeGroupsRequest()
         (groups.groups, groups.includeAuthorizedOperations) = (["other", "g", "other"], true)
         let described = try secured.ask(groups, version: 5).groups
-        #expect(described.map(\.authorizedOperations) == [8 + 256, .min])
+        let onGroups: [Int32] = [8 + 256, .min]
+        #expect(described.map(\.authorizedOperations) == onGroups)
     }
 
     @Test func `offsets and transactions leave out forbidden topics`() throws {

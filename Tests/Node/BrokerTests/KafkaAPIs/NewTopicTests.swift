@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -12,7 +13,7 @@ import Testing
 
 /// The metadata that clients get for a topic that was just created.
 @Suite struct NewTopicTests {
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
     func `a node that does not lead yet is never named`(
         seed: UInt64
     ) throws {

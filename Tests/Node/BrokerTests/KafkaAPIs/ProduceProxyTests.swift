@@ -5,6 +5,7 @@ import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -169,7 +170,7 @@ import Testing
         #expect(try cluster.content(of: Self.topic, 2, on: cluster.machine(3)) == wanted)
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3, 4]) as [UInt64])
     func `an idempotent producer behind one node has each record once, whoever dies`(
         seed: UInt64
     ) throws {

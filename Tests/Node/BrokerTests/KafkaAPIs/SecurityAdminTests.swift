@@ -8,6 +8,7 @@ import Platform
 import Security
 import ServerDefaults
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -264,7 +265,7 @@ import Testing
 
     // MARK: The bootstrap user
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
     func `no node is ready before its bootstrap user exists`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed, starts: false) {
             $0.bootstrapUser = Self.root("of node \($0.broker.nodeID)")

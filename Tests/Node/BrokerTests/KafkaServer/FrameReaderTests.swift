@@ -32,8 +32,11 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
     private func frame(_ count: Int) -> [UInt8] {
         var bytes = [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: UInt32(count) >> $0) }
         bytes += [UInt8](unsafeUninitializedCapacity: count) { rest, filled in
-            for index in 0..<count { rest[index] = UInt8(truncatingIfNeeded: index * 7 + count) }
-            filled = count
+            // Without optimization, a loop over a range is many times slower.
+            while filled < count {
+                rest[filled] = UInt8(truncatingIfNeeded: filled * 7 + count)
+                filled += 1
+            }
         }
         return bytes
     }
@@ -61,7 +64,7 @@ private final class PiecedSocket: Socket, @unchecked Sendable {
         // A byte at a time takes a read each: the small frames are enough for that.
         let lengths = piece < 8 ? [8, 9, 100, 4_000, 8] : Self.lengths
         let sent = lengths.map { frame($0) }
-        let stream = Array(sent.joined())
+        let stream: [UInt8] = sent.reduce([], +)
         let pieces = stride(from: 0, to: stream.count, by: piece).map {
             Array(stream[$0..<min($0 + piece, stream.count)])
         }

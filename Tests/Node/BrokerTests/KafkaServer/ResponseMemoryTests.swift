@@ -252,8 +252,10 @@ import WriteAheadLog
         var rope = ByteRope()
         for text in ["abc", "d", "efghijkl"] { rope.append(ByteSlice(text)) }
         let chunks = Array(RopeChunks(rope, size: size))
-        #expect(chunks.flatMap { $0.joined()?.array ?? [] } == Array("abcdefghijkl".utf8))
-        #expect(chunks.count == (12 + size - 1) / size)
+        let bytes: [UInt8] = chunks.flatMap { $0.joined()?.array ?? [] }
+        #expect(bytes == [UInt8]("abcdefghijkl".utf8))
+        let count: Int = (12 + size - 1) / size
+        #expect(chunks.count == count)
         #expect(chunks.dropLast().allSatisfy { $0.count == size })
     }
 

@@ -9,6 +9,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -306,7 +307,7 @@ extension TieredCluster {
 
     // AutoMQ #3416: some of these writes take effect long after they failed, and read their body then.
     // WarpStream: others take effect and are reported as failed.
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `a write that fails is not recorded, whatever it leaves in the store`(seed: UInt64) throws
     {
         let cluster = try TieredCluster(1, seed: seed)

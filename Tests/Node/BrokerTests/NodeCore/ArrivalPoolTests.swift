@@ -35,7 +35,8 @@ import Testing
     @Test func `blocks are allocated ahead within the limit, or for one request alone`() {
         let pool = ArrivalPool(limit: 2 << 20)
         let arrivals = (0..<3).map { _ in ArrivalPool.Arrival(length: 1 << 20) }
-        #expect(arrivals.map(pool.firstCapacity) == [1 << 20, 1 << 20, 64 << 10])
+        let capacities: [Int] = [1 << 20, 1 << 20, 64 << 10]
+        #expect(arrivals.map(pool.firstCapacity) == capacities)
         #expect(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)) == 64 << 10)
         for arrival in arrivals { pool.end(arrival) }
         #expect(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)) == 100 << 20)

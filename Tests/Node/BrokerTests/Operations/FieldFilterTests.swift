@@ -1,5 +1,6 @@
 import Admin
 import Platform
+import TestSizes
 import Testing
 
 @testable import Operations
@@ -49,7 +50,7 @@ struct FieldFilterTests {
     }
 
     @Test func `random filters follow Boolean logic, with and before or`() throws {
-        for seed: UInt64 in 0..<500 {
+        for seed: UInt64 in 0..<sized(150, full: 500) {
             var random = SeededGenerator(seed: seed)
             let ones = (0..<4).map { _ in Bool.random(using: &random) }
             let bits = ones.map { $0 ? 1 : 0 }

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -93,7 +94,7 @@ import Testing
     }
 
     /// The follower's WAL has free space on a disk of its own.
-    @Test(arguments: [41, 53, 61, 67] as [UInt64])
+    @Test(arguments: sized([41], full: [41, 53, 61, 67]) as [UInt64])
     func `a follower takes in only what fits its memory, and catches up`(
         seed: UInt64
     ) throws {

@@ -6,6 +6,7 @@ import Platform
 import RaftRuntime
 import Simulator
 import Synchronization
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -111,7 +112,7 @@ import Testing
         #expect(!watch.hasSeenAll(through: LogIndex(201)))
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(2, full: 6) as ClosedRange<UInt64>)
     func `a replica whose node becomes unresponsive drops out at once`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed)
         try cluster.createTopic("orders", on: [[1, 2, 3]])

@@ -5,6 +5,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import TestSizes
 import Testing
 
 @testable import Partitions
@@ -36,7 +37,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `acks=all waits for the third replica, acks=1 for none`(seed: UInt64) throws {
         let (cluster, leader) = try Self.cluster(seed: seed)
         let slow = try #require(cluster.followers(of: leader).last)

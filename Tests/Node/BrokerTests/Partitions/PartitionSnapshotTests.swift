@@ -4,6 +4,7 @@ import LogStorage
 import Platform
 import Raft
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Partitions
@@ -81,7 +82,7 @@ import Testing
         )
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(arguments: sized([1], full: [1, 2, 3]) as [UInt64])
     func `a follower that fell behind what the log has is brought the segments`(seed: UInt64) throws
     {
         let cluster = try Self.makeCluster(seed: seed)
@@ -107,7 +108,7 @@ import Testing
         #expect(try late.content() == cluster.leader().content())
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(2, full: 4) as ClosedRange<UInt64>)
     func `a snapshot goes once another loop gives a place back`(seed: UInt64) throws {
         let (cluster, leader, late, giveBack) = try Self.makeWaiting(seed: seed)
         #expect(cluster.wire.snapshotBytes == 0)
@@ -153,7 +154,7 @@ import Testing
         try Self.expectEqual(late, leader)
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(1, full: 3) as ClosedRange<UInt64>)
     func `a follower that has a part is sent the rest`(seed: UInt64) throws {
         let cluster = try Self.makeCluster(seed: seed)
         let leader = try cluster.leader()
@@ -264,7 +265,7 @@ import Testing
         )
     }
 
-    @Test(arguments: 1...12 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(4, full: 12) as ClosedRange<UInt64>)
     func `a power cut while a snapshot arrives leaves the old log or the new`(seed: UInt64) throws {
         let cluster = try Self.makeCluster(seed: seed)
         let leader = try cluster.leader()

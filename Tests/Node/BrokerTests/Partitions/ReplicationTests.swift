@@ -5,6 +5,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import TestSizes
 import Testing
 
 @testable import NodeCore
@@ -29,7 +30,7 @@ import Testing
     }
 
     @Test func `the first replica of a new group is its first leader`() throws {
-        for seed in 1...5 as ClosedRange<UInt64> {
+        for seed in 1...sized(2, full: 5) as ClosedRange<UInt64> {
             let cluster = try PartitionCluster(seed: seed)
             #expect(try cluster.leader().id == 1)
         }
@@ -46,7 +47,7 @@ import Testing
         #expect(refused.leader == KnownLeader(id: leader.id, epoch: leader.epoch ?? -1))
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(arguments: sized([1, 2], full: [1, 2, 3, 4]) as [UInt64])
     func `a leader that dies loses nothing that was acknowledged`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
         var acknowledged: [Int64: String] = [:]

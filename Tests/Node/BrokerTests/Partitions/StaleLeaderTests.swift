@@ -6,6 +6,7 @@ import Platform
 import Raft
 import RaftRuntime
 import Simulator
+import TestSizes
 import Testing
 
 @testable import Broker
@@ -37,7 +38,7 @@ import Testing
         #expect(found.currentLeader.leaderId == -1 && response.nodeEndpoints.isEmpty)
     }
 
-    @Test(arguments: 1...8 as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(3, full: 8) as ClosedRange<UInt64>)
     func `one that is cut off does not call an offset out of range`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
         let leader = try cluster.leader()
@@ -100,7 +101,7 @@ import Testing
         try #require(isRefused)
         let load = NodeLoad(cluster, "orders", pause: .seconds(1))
         var (count, silence, longest) = (0, 0, 0)
-        for _ in 0..<3_000 {
+        for _ in 0..<sized(900, full: 3_000) {
             _ = cluster.simulation.run(for: .milliseconds(100))
             silence = load.acknowledged.count > count ? 0 : silence + 1
             count = load.acknowledged.count

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import ServerDefaults
 import Simulator
+import TestSizes
 import Testing
 import WriteAheadLog
 
@@ -118,7 +119,7 @@ import WriteAheadLog
         #expect(try #require(responses.last).nanoseconds > .seconds(19))
     }
 
-    @Test(arguments: [2, 3, 4] as [UInt64])
+    @Test(arguments: sized([2], full: [2, 3, 4]) as [UInt64])
     func `a produce that found space is not refused on its way to another loop`(seed: UInt64) throws
     {
         let node = try node(seed: seed, partitions: 2)

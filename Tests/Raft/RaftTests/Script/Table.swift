@@ -35,8 +35,9 @@ struct Table {
             row.command = words[0]
             row.arguments = words.dropFirst().filter { !$0.isEmpty }.map { word in
                 let halves = word.split(separator: "=", maxSplits: 1)
-                let values = (halves.count > 1 ? halves[1] : "")
-                    .filter { $0 != "(" && $0 != ")" }.split(separator: ",").map(String.init)
+                let list: Substring = halves.count > 1 ? halves[1] : ""
+                let bare: String = String(list).filter { (c: Character) in c != "(" && c != ")" }
+                let values: [String] = bare.split(separator: ",").map { String($0) }
                 return (String(halves[0]), values)
             }
             while place < lines.count, lines[place] != "----" {

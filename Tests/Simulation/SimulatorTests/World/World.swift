@@ -178,7 +178,8 @@ final class World: @unchecked Sendable {
     private func createTopic(_ name: String, _ client: WireConnection) async {
         var topic = CreateTopicsRequest.CreatableTopic()
         topic.name = name
-        topic.numPartitions = Int32(1 + name.utf8.reduce(0) { $0 + Int($1) } % 4)
+        let sum: Int = name.utf8.reduce(0) { $0 + Int($1) }
+        topic.numPartitions = Int32(1 + sum % 4)
         topic.replicationFactor = 1
         var request = CreateTopicsRequest()
         request.topics = [topic]
