@@ -6,6 +6,7 @@ Its listing fails with status 500 if another request deletes a key meanwhile.
 import threading
 from collections.abc import Callable
 
+from moto import backends
 from moto.s3.models import S3Backend
 from moto.server import main
 
@@ -23,4 +24,7 @@ def locked(method: Callable[..., object]) -> Callable[..., object]:
 if __name__ == "__main__":
     for name in ("list_objects", "list_objects_v2", "put_object", "delete_object"):
         setattr(S3Backend, name, locked(getattr(S3Backend, name)))
+    # Otherwise it lists its own folder for each request.
+    services = set(backends.list_of_moto_modules())
+    backends.list_of_moto_modules = lambda: services
     main()

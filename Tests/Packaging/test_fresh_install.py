@@ -76,7 +76,8 @@ def test_the_tarball_on_a_minimal_debian(dist, debian, host, hosts_file):
 
 
 def test_debian_13_has_the_packages_of_setup():
-    lists = [run(ROOT / "scripts/setup", kind, "--list") for kind in ["--all-tests", "--install-tests"]]
+    kinds = ["--all-tests", "--install-tests"]
+    lists = [run(ROOT / "scripts/setup", kind, "--list") for kind in kinds]
     packages = ",".join(["promtool", *" ".join(lists).split()])
     run("mmdebstrap", "--simulate", "--variant=apt", f"--include={packages}", "trixie", "/dev/null")
 
