@@ -3,31 +3,30 @@
 DEBUG_INFO ?= none
 # The optimizer spends a tenth of its time in glibc's allocator.
 SWIFT_BUILD := LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always swift build -debug-info-format $(DEBUG_INFO)
-OPTIMIZED_FLAGS := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
+# The release build of the programs in $(1); Package.swift says which modules inline across others.
+build-optimized = CHRONIK_BUILD=release CHRONIK_PROGRAMS='$(1)' $(SWIFT_BUILD) -c release --static-swift-stdlib
 # Run-time checks of exclusive access cost a small produce 3 %. The planted build keeps them.
-RELEASE_FLAGS := $(OPTIMIZED_FLAGS) -Xswiftc -enforce-exclusivity=unchecked
-PLANTED_FLAGS := $(OPTIMIZED_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
-BUILD_RELEASE := CHRONIK_BUILD=release $(SWIFT_BUILD) $(RELEASE_FLAGS)
+RELEASE_FLAGS := -Xswiftc -enforce-exclusivity=unchecked
+SHIPPED := chronik chronik-server chronik-bench
 # The quick build, which `make run` and `make test` share: Package.swift optimizes only its data path.
 # A separate job for a module's interface would check its types twice.
 BUILD_QUICK := CHRONIK_BUILD=quick CHRONIK_FUZZ=1 $(SWIFT_BUILD) --scratch-path .build/quick \
-	-c release -Xswiftc -enable-testing -Xswiftc -use-ld=lld \
+	-c release --disable-index-store -Xswiftc -enable-testing -Xswiftc -use-ld=lld \
 	-Xswiftc -no-emit-module-separately-wmo
 # Building the tests links some programs again, dynamically, so .build/bin keeps the static ones.
 keep-programs = @mkdir -p .build/bin && \
 	find .build/quick/release/ -maxdepth 1 -type f -executable $(1) -exec ln -f -t .build/bin {} +
 SOURCES := Package.swift Sources Tools Tests Examples
+# The Swift test targets of `make test`, which has time to compile only these.
+CORE_TESTS := BytesTests RaftTests WriteAheadLogTests KafkaProtocolTests CoordinatorsTests
+CORE := ^($(subst $() ,|,$(CORE_TESTS)))\.
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
-# The integration tests that play many seeds, all in virtual time; `make check` leaves them out.
-MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
-# Those on real threads, with time limits: beside the simulations they would wait minutes for a thread.
-REAL_TIME := ^(RaftHost|RaftTransport)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry
 FUZZ_SECONDS ?= 30
-MUTATIONS ?= 5000
-SIMULATION_SEEDS ?= 50
-LINK_SEEDS ?= 10
+MUTATIONS ?= 1000
+SIMULATION_SEEDS ?= 5
+LINK_SEEDS ?= 2
 PREFIX ?= /usr/local
 HOURS ?= 24
 
@@ -35,15 +34,21 @@ HOURS ?= 24
 COMMIT_SEED ?= $(shell scripts/commit-seed)
 export COMMIT_SEED
 
+# Python compiles the modules that the tests import once, instead of all at their installation.
+unexport PYTHONDONTWRITEBYTECODE
+
 # Tests with real processes mostly wait, so two run per processor, and at most eight.
 TEST_JOBS := $(shell n=$$(nproc); echo $$((n < 4 ? 2 * n : 8)))
-PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q --durations=5
-PYTEST_RELEASE := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
+PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q
+# The tests with real processes that `make test-all` runs. `make test` has run the tour, and the
+# other marks are those of `make test-long`.
+PYTEST_REST := $(PYTEST) -m 'not (tour or timing or upgrade or install or races)'
+PYTEST_RELEASE := TEST_SIZE=full CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
 	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} $(PYTEST)
 
-# Its argument is the folder of the programs.
+# The arguments are the folder of the programs, and the fixed seeds.
 define play-seeds
-	$(1)/chronik-sim cluster --seeds 1-10 --seconds 3 --processes $$(nproc)
+	$(1)/chronik-sim cluster --seeds $(2) --seconds 3 --processes $$(nproc)
 	$(1)/chronik-sim cluster --seconds 3 --processes $$(nproc) \
 		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
 	$(1)/chronik-sim link --seconds 3 --processes $$(nproc) \
@@ -51,12 +56,12 @@ define play-seeds
 endef
 
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-tests run programs build build-server build-sim build-tests check test \
-	test-long test-seeds test-simulation-long test-release \
+.PHONY: help setup setup-tests setup-all-tests run programs build build-shipped build-server build-sim \
+	build-tests check test test-all test-long test-core test-first-seeds test-tour test-simulation-long \
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
 	test-object-storage test-packaging test-install package image release install soak console-picture \
-	test-mutations test-races lint format clean
+	test-mutations test-races test-release lint lint-planted format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
@@ -66,9 +71,11 @@ help: ## what each target does
 setup:
 	@scripts/setup
 
-# Two lanes of `make test` may ask for it at once.
 setup-tests:
-	@flock Tests/Clients/requirements.txt scripts/setup --tests
+	@scripts/setup --tests
+
+setup-all-tests:
+	@scripts/setup --all-tests
 
 run: setup ## build the server quickly, and start it on 127.0.0.1:9092 with its data in ./data
 	CHRONIK_STATIC=1 $(BUILD_QUICK) --product chronik-server
@@ -86,83 +93,92 @@ programs: setup ## all programs of the quick build, under .build/bin
 	$(call keep-programs,! -name '*.xctest')
 
 build: setup ## the fully optimized programs, under .build/release
-	$(BUILD_RELEASE)
+	$(call build-optimized,$(SHIPPED) chronik-sim) $(RELEASE_FLAGS)
+
+build-shipped: setup ## the same without the simulator, which no package has
+	$(call build-optimized,$(SHIPPED)) $(RELEASE_FLAGS)
 
 build-server: setup ## only the fully optimized chronik-server
-	$(BUILD_RELEASE) --product chronik-server
-
-package: build ## a Debian package and a tarball, in dist/
-	scripts/package
-
-image: build ## the container image, in dist/; needs no daemon
-	scripts/image
-
-release: build ## all files of a release page, in dist/release-VERSION
-	scripts/release
-
-install: build ## the programs, their manual pages and the systemd unit, below PREFIX=/usr/local
-	DESTDIR="$(DESTDIR)" scripts/install "$(PREFIX)"
+	$(call build-optimized,chronik-server) $(RELEASE_FLAGS)
 
 build-sim: setup ## only the fully optimized chronik-sim
-	$(BUILD_RELEASE) --product chronik-sim
+	$(call build-optimized,chronik-sim) $(RELEASE_FLAGS)
 
-build-tests: setup ## the Swift tests of the quick build
-	$(BUILD_QUICK) --product chronikPackageTests
+package: build-shipped ## a Debian package and a tarball, in dist/
+	scripts/package
 
-# The three gates
+image: build-shipped ## the container image, in dist/; needs no daemon
+	scripts/image
 
-check: ## the quick gate for each commit: lint, and the Swift tests but those of many seeds
-	@scripts/stages setup setup-tests 'build-tests | lint' test-unit test-integration
+release: build-shipped ## all files of a release page, in dist/release-VERSION
+	scripts/release
 
-# Tests with real processes mostly wait, so they start early. They depend on real time, so what runs
-# beside them has the lowest priority (~). The build of the Swift tests ends on one processor, so the
-# stages that do not need it run beside it.
-test: ## everything that has to pass, with each stage's time
-	@scripts/stages setup \
-		'programs | setup-tests lint' \
-		'test-cluster test-clients test-compatibility test-packaging ~test-embedding ~test-simulation ~test-mutations | ~build-tests' \
-		'test-unit test-integration | ~test-seeds'
+install: build-shipped ## the programs, their manual pages and the systemd unit, below PREFIX=/usr/local
+	DESTDIR="$(DESTDIR)" scripts/install "$(PREFIX)"
 
-test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
-	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
-		LINK_SEEDS=$${LINK_SEEDS:-1000} \
-		scripts/stages setup setup-tests \
+build-tests: setup ## the Swift tests of the quick build; TARGETS='RaftTests LinksTests' compiles only those
+	CHRONIK_TEST_TARGETS='$(TARGETS)' $(BUILD_QUICK) --product chronikPackageTests
+
+# The gates. Each prints the processor time of its stages, and runs the cheap ones first.
+# docs/internals/testing.md has their budgets.
+
+check: ## for each commit: lint, and the Swift tests
+	@scripts/stages setup setup-all-tests lint build-tests test-swift
+
+test: ## the core's unit tests, five simulated clusters, and a test with real processes for each claim of the README
+	@scripts/stages setup setup-tests test-core programs test-first-seeds test-tour
+
+test-all: ## everything else that has to pass before a merge
+	@scripts/stages setup setup-all-tests 'lint | programs lint-planted' \
+		'test-mutations test-packaging | test-embedding' test-compatibility test-simulation \
+		build-tests test-unit test-integration test-clients test-cluster
+
+test-long: ## before a release: all tests at full size, timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
+	@TEST_SIZE=full FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
+		LINK_SEEDS=$${LINK_SEEDS:-1000} MUTATIONS=$${MUTATIONS:-5000} \
+		scripts/stages setup setup-all-tests programs test-mutations build-tests test-swift \
 		'build test-simulation-long test-planted | fuzz' \
 		test-release test-timing test-upgrade test-install test-object-storage test-races test-cluster-long
 
 # Their stages
 
-lint: setup-tests ## the layers of the modules, retired words, the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
+lint: setup-all-tests ## the layers of the modules, retired words, the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
 	scripts/check-layers
 	scripts/check-words
 	scripts/check-layouts
 	scripts/lint
 	swift format lint --strict --parallel --recursive $(SOURCES)
 
-test-unit: build-tests ## the unit tests
-	scripts/swift-tests --skip '$(INTEGRATION)'
+lint-planted: programs ## the planted bugs, which no gate builds, still compile
+	scripts/check-planted-bugs
+
+test-core: setup ## the unit tests of bytes, Raft, the WAL, record batches and the coordinators
+	@$(MAKE) --no-print-directory build-tests TARGETS='$(CORE_TESTS)'
+	scripts/swift-tests
+
+test-unit: build-tests ## the other unit tests
+	scripts/swift-tests --skip '$(CORE)|$(INTEGRATION)'
 
 test-integration: build-tests ## whole nodes, groups and logs under faults, in one process
-	scripts/swift-tests --filter '$(REAL_TIME)'
-	scripts/swift-tests --filter '$(INTEGRATION)' --skip '$(REAL_TIME)|$(MANY_SEEDS)'
-
-test-seeds: build-tests ## the Swift tests that play many seeds of the simulations
-	scripts/swift-tests --filter '$(MANY_SEEDS)'
+	scripts/swift-tests --filter '$(INTEGRATION)'
 
 test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftTests
 	scripts/swift-tests --filter '$(or $(FILTER),.)'
 
-test-simulation: programs ## clusters under faults: ten fixed seeds, and SIMULATION_SEEDS=50 and LINK_SEEDS=10 from the commit
-	$(call play-seeds,.build/bin)
+test-first-seeds: programs ## clusters under faults: seeds 1 to 5
+	.build/bin/chronik-sim cluster --seeds 1-5 --seconds 3 --processes $$(nproc)
+
+test-simulation: programs ## seeds 6 to 10, and SIMULATION_SEEDS=5 and LINK_SEEDS=2 from the commit
+	$(call play-seeds,.build/bin,6-10)
 
 test-simulation-long: build-sim ## the same, fully optimized; `make test-long` plays 5,000 and 1,000
-	$(call play-seeds,.build/release)
+	$(call play-seeds,.build/release,1-10)
 
 test-planted: setup ## a build with the planted bugs; the simulations must find each
-	$(SWIFT_BUILD) $(PLANTED_FLAGS) --product chronik-sim
+	$(call build-optimized,chronik-sim) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
 	scripts/find-planted-bugs .build/planted/release/chronik-sim
 
-test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=5000 random changes of them
+test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=1000 random changes of them
 	@for folder in Tests/Fuzz/*/seeds; do \
 		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
 		.build/bin/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
@@ -172,31 +188,36 @@ test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=5000 ra
 fuzz: setup ## libFuzzer and AddressSanitizer on every parser, FUZZ_SECONDS=30 each
 	@for target in $(FUZZ_TARGETS); do scripts/fuzz $$target $(FUZZ_SECONDS) || exit 1; done
 
+# Naming the files saves each worker the import of all others.
+test-tour: setup-tests programs ## real clients and processes show each claim of the README
+	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} $(PYTEST) -n $(TEST_JOBS) --dist loadgroup -m tour \
+		$$(grep -l 'pytest.mark.tour' Tests/*/test_*.py)
+
 # The tests of a file share a broker, so each file stays in one process.
-test-clients: setup-tests programs ## real client libraries against the server
-	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Clients
+test-clients: setup-all-tests programs ## real client libraries against the server
+	$(PYTEST_REST) -n $(TEST_JOBS) --dist loadfile Tests/Clients
 
 test-compatibility: setup-tests programs ## the stored data and the interfaces of earlier releases
-	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility
+	$(PYTEST_REST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility
 
-test-packaging: setup-tests programs ## the package, the unit and the files for containers
-	$(PYTEST) -n 2 --dist loadfile Tests/Packaging
+test-packaging: setup-all-tests programs ## the package, the unit and the files for containers
+	$(PYTEST_REST) -n 2 --dist loadfile Tests/Packaging
 
 # The probes and the Swift modules that some of these tests read are those of the quick build.
-test-release: setup-tests build programs ## the tests of clients, compatibility and packaging on the fully optimized programs
+test-release: setup-all-tests build programs ## the tests of clients, compatibility and packaging on the fully optimized programs
 	for tests in Clients Compatibility Packaging; do \
 		$(PYTEST_RELEASE) -n $(TEST_JOBS) --dist loadfile Tests/$$tests || exit 1; \
 	done
 
-test-install: setup-tests build ## as root: the release's files in clean roots and on each file system, and `make install` in a clone
+test-install: setup-all-tests build ## as root: the release's files in clean roots and on each file system, and `make install` in a clone
 	@scripts/setup --install-tests
 	$(PYTEST_RELEASE) -m install Tests/Packaging
 
-test-cluster: setup-tests programs ## clusters of real processes: killed, cut off, restarted; their logs compared
+test-cluster: setup-all-tests programs ## clusters of real processes: killed, cut off, restarted; their logs compared
 	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} \
-		$(PYTEST) -n $(TEST_JOBS) --dist loadgroup Tests/Cluster
+		$(PYTEST_REST) -n $(TEST_JOBS) --dist loadgroup Tests/Cluster
 
-test-cluster-long: setup-tests build ## the same over each transport, and 50 minutes of random faults
+test-cluster-long: setup-all-tests build ## the same over each transport, and 50 minutes of random faults
 	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \
 		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 CHRONIK_DIRECT_WRITE_KILLS=200 \
 		CHRONIK_SHARE_RECORDS=200000 CHRONIK_WAITING_JOBS=5000000 $(PYTEST_RELEASE) Tests/Cluster
@@ -209,19 +230,19 @@ test-races: setup-tests ## three nodes with four loops under ThreadSanitizer, lo
 	export CHRONIK_SERVER=$(CURDIR)/.build/tsan/debug/chronik-server; \
 		$(PYTEST) -s -m races Tests/Cluster/test_races.py
 
-test-object-storage: setup-tests build ## tiering and restores at full size, on moto and on SeaweedFS or MinIO
+test-object-storage: setup-all-tests build ## tiering and restores at full size, on moto and on SeaweedFS or MinIO
 	other=$${CHRONIK_S3_SERVER:-$$(.venv/bin/python scripts/s3_servers.py)} && \
 	for server in moto $$other; do \
 		CHRONIK_S3_SERVER=$$server CHRONIK_TIERED_MIB=2048 \
 			$(PYTEST_RELEASE) -m object_storage Tests/Cluster || exit 1; \
 	done
 
-test-timing: setup-tests build ## bounds on wall-clock time, one test at a time; needs an idle machine
+test-timing: setup-all-tests build ## bounds on wall-clock time, one test at a time; needs an idle machine
 	$(PYTEST_RELEASE) -m timing Tests/Clients
 	CHRONIK_CLUSTER_FAILOVERS=100 CHRONIK_CLUSTER_PARTITIONS=1000 $(PYTEST_RELEASE) -m timing Tests/Cluster
 
-test-upgrade: setup-tests build ## rolling upgrades from releases 0.1.0 to 0.3.0 under load
-	for commit in $(if $(CHRONIK_OLD_SERVER),given,8fc4309 8e1b929d b823777b); do \
+test-upgrade: setup-all-tests build ## rolling upgrades from releases 0.1.0 to 0.4.0 under load
+	for commit in $(if $(CHRONIK_OLD_SERVER),given,8fc4309 8e1b929d b823777b 16d7bfb7); do \
 		old=$${CHRONIK_OLD_SERVER:-$$(scripts/build-release $$commit)} && \
 		CHRONIK_OLD_SERVER=$$old $(PYTEST_RELEASE) -m upgrade Tests/Cluster || exit 1; \
 	done
@@ -239,13 +260,13 @@ simulate: build-sim ## whole clusters under faults, one seed after the other, un
 	.build/release/chronik-sim cluster --seed $${SEED:-$$(date +%s)} --endless \
 		--minutes $${MINUTES:-120} --processes $${PROCESSES:-$$(nproc)}
 
-soak: setup-tests build ## three nodes under load and faults for HOURS=24, with a verdict on growth
+soak: setup-all-tests build ## three nodes under load and faults for HOURS=24, with a verdict on growth
 	CHRONIK_SOAK_HOURS=$(HOURS) $(PYTEST_RELEASE) -s Tests/Cluster/test_soak.py -k without_a_finding
 
 docs: ## the documentation of the Raft library, under .build/docs
 	scripts/docs
 
-console-picture: setup-tests build ## retake docs/use/console.png, of three nodes after four minutes of traffic
+console-picture: setup-all-tests build ## retake docs/use/console.png, of three nodes after four minutes of traffic
 	CHRONIK_SERVER=$(CURDIR)/.build/release/chronik-server PYTHONPATH=Tests/Clients:scripts \
 		.venv/bin/python Tests/Cluster/shop.py docs/use/console.png
 

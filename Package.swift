@@ -42,7 +42,8 @@ func publicModule(_ name: String, in area: Area, _ imports: [Target.Dependency] 
 }
 
 /// What runs for long has jemalloc in it: docs/decisions/0012-c-libraries-and-no-foundation.md.
-func program(_ name: String, in root: String = "Sources", _ imports: [Target.Dependency]) -> Target {
+func program(_ name: String, in root: String = "Sources", _ imports: [Target.Dependency]) -> Target
+{
     .executableTarget(
         name: name,
         dependencies: imports + ["CBaseline"],
@@ -57,7 +58,7 @@ func program(_ name: String, in root: String = "Sources", _ imports: [Target.Dep
 func tests(_ name: String, in area: Area, _ imports: [Target.Dependency]) -> Target {
     .testTarget(
         name: name,
-        dependencies: imports,
+        dependencies: imports + ["TestSizes"],
         path: "Tests/\(area.rawValue)/\(name)",
         swiftSettings: strict
     )
@@ -258,6 +259,7 @@ let package = Package(
             swiftSettings: strict
         ),
 
+        .target(name: "TestSizes", path: "Tests/Base/TestSizes", swiftSettings: strict),
         tests("BytesTests", in: .base, ["Bytes"]),
         tests("PlatformTests", in: .base, ["Platform", "Simulator"]),
         tests("ArgumentsTests", in: .base, ["Arguments"]),
@@ -356,30 +358,60 @@ let dataPath: Set = [
     "KafkaServer", "RecordAPIs", "WriteCaching",
 ]
 
-// Only the Makefile sets this, so a package that embeds the library meets no unsafe flags.
+/// Leaves out the targets that these do not need: one invocation builds one product, or all targets.
+@MainActor
+func keepOnly(_ names: Set<String>) {
+    let needed = package.targets.filter { names.contains($0.name) }.flatMap(\.dependencies)
+    var kept = names
+    for case .byNameItem(let name, _) in needed { kept.insert(name) }
+    package.targets.removeAll { !kept.contains($0.name) }
+    package.products.removeAll { !names.contains($0.name) }
+}
+
+/// The modules that are optimized in every build, and whose clients may inline and specialize them.
+let alwaysOptimized = dataPath.union(["Simulator"])
+
+// Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.
 switch Context.environment["CHRONIK_BUILD"] {
 case "release":
-    // One invocation builds either one product or every target.
-    let unused = [
-        "kafka-codegen", "codec-probe", "schema-probe", "grpc-probe", "replicated-kv",
-        "RaftTesting",
-    ]
-    package.targets.removeAll { $0.isTest || unused.contains($0.name) }
-    package.products.removeAll { unused.contains($0.name) }
+    let programs = Context.environment["CHRONIK_PROGRAMS"] ?? ""
+    keepOnly(Set(programs.split(separator: " ").map(String.init)))
+    for target in package.targets where alwaysOptimized.contains(target.name) {
+        target.swiftSettings?.append(.unsafeFlags(["-cross-module-optimization"]))
+    }
 case "quick":
-    // Optimizing takes three quarters of the compiler's time.
-    let optimized = dataPath.union(["Simulator"])
+    // The package manager links all test targets into one program.
+    if let wanted = Context.environment["CHRONIK_TEST_TARGETS"]?.split(separator: " "),
+        !wanted.isEmpty
+    {
+        package.targets.removeAll { $0.isTest && !wanted.contains($0.name[...]) }
+    }
     let linksStatically = Context.environment["CHRONIK_STATIC"] != nil
     for target in package.targets {
-        var flags = optimized.contains(target.name) ? ["-cross-module-optimization"] : ["-Onone"]
+        // Optimizing takes three quarters of the compiler's time.
+        var flags = [
+            alwaysOptimized.contains(target.name) ? "-cross-module-optimization" : "-Onone"
+        ]
         // In these three, run-time checks of exclusive access cost a small produce 6 %.
         if ["KafkaServer", "RecordAPIs", "Partitions"].contains(target.name) {
             flags.append("-enforce-exclusivity=unchecked")
         }
-        // The linker can drop an unused function only if it has a section of its own.
-        flags += ["-Xfrontend", "-function-sections"]
+        var frontendFlags = [
+            // The linker can drop an unused function only if it has a section of its own.
+            "-function-sections",
+            // Otherwise each file gets its own copy of the code that copies and destroys values.
+            "-enable-single-module-llvm-emission",
+            // The release build keeps the compiler's checks of its own output.
+            "-sil-verify-none", "-disable-llvm-verify",
+        ]
+        // The compiler reports an expression that needs more steps than this to type-check, which is
+        // about a third of a second. Another version may count differently.
+        #if compiler(<6.4)
+        frontendFlags.append("-solver-scope-threshold=20000")
+        #endif
+        flags += frontendFlags.flatMap { ["-Xfrontend", $0] }
         target.swiftSettings?.append(.unsafeFlags(flags))
-        if ["CTOML", "CProtobuf"].contains(target.name) {
+        if ["CTOML", "CProtobuf", "CRE2"].contains(target.name) {
             target.cxxSettings = [.unsafeFlags(["-O0"])]
         }
         // Packages take the programs without Swift's libraries, but Swift Testing is only dynamic,
