@@ -117,6 +117,8 @@ package final class SegmentSurvey: @unchecked Sendable {
         cursor = boundary
     }
 
+    // Inlined into the loops of its callers, it takes the optimizer many seconds.
+    @inline(never)
     private func advance() throws(FileError) -> Finding? {
         switch state {
         case .intact:

@@ -27,31 +27,9 @@ enum FrameCodec {
     static func encode(_ frame: PeerFrame, _ body: (FrameHeader.Kind, ByteRope) -> Void) {
         switch frame {
         case .messages(let messages): encode(messages, body)
-        case .beat(let heartbeat):
-            var writer = ByteWriter(capacity: 64)
-            writer.write(number: heartbeat.sequence)
-            writer.write(number: heartbeat.acknowledged)
-            writer.write(number: heartbeat.incarnation)
-            body(.heartbeat, writer.finish())
-        case .snapshotChunk(let chunk):
-            var writer = ByteWriter(capacity: 64)
-            writer.write(UInt8(chunk.isLast ? 1 : 0))
-            writer.write(number: chunk.group)
-            writer.write(number: chunk.index.rawValue)
-            writer.write(number: chunk.term.rawValue)
-            writer.write(number: chunk.content)
-            writer.write(number: chunk.offset)
-            writer.write(chunk.bytes)
-            body(.snapshotChunk, writer.finish())
-        case .snapshotAnswer(let response):
-            var writer = ByteWriter(capacity: 64)
-            writer.write(UInt8(response.isRefused ? 1 : 0))
-            writer.write(number: response.group)
-            writer.write(number: response.index.rawValue)
-            writer.write(number: response.term.rawValue)
-            writer.write(number: response.content)
-            writer.write(number: response.received)
-            body(.snapshotResponse, writer.finish())
+        case .beat(let heartbeat): body(.heartbeat, encode(heartbeat))
+        case .snapshotChunk(let chunk): body(.snapshotChunk, encode(chunk))
+        case .snapshotAnswer(let response): body(.snapshotResponse, encode(response))
         case .call(let call):
             body(.call, encode(call.operation, call.id, call.payload))
         case .answer(let response):
@@ -83,6 +61,37 @@ enum FrameCodec {
             head.write(writer.finish())
             body(.messages, head.finish())
         } while next < messages.count
+    }
+
+    private static func encode(_ heartbeat: NodeHeartbeat) -> ByteRope {
+        var writer = ByteWriter(capacity: 64)
+        writer.write(number: heartbeat.sequence)
+        writer.write(number: heartbeat.acknowledged)
+        writer.write(number: heartbeat.incarnation)
+        return writer.finish()
+    }
+
+    private static func encode(_ chunk: SnapshotChunk) -> ByteRope {
+        var writer = ByteWriter(capacity: 64)
+        writer.write(UInt8(chunk.isLast ? 1 : 0))
+        writer.write(number: chunk.group)
+        writer.write(number: chunk.index.rawValue)
+        writer.write(number: chunk.term.rawValue)
+        writer.write(number: chunk.content)
+        writer.write(number: chunk.offset)
+        writer.write(chunk.bytes)
+        return writer.finish()
+    }
+
+    private static func encode(_ response: SnapshotResponse) -> ByteRope {
+        var writer = ByteWriter(capacity: 64)
+        writer.write(UInt8(response.isRefused ? 1 : 0))
+        writer.write(number: response.group)
+        writer.write(number: response.index.rawValue)
+        writer.write(number: response.term.rawValue)
+        writer.write(number: response.content)
+        writer.write(number: response.received)
+        return writer.finish()
     }
 
     private static func encode(_ first: UInt8, _ id: UInt64, _ payload: ByteRope) -> ByteRope {

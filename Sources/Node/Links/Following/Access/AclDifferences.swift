@@ -49,8 +49,9 @@ struct AclDifferences {
         let reason =
             "names a range of addresses, a pattern or a kind of principal that matches nothing here"
         let remedy = "set ACLs here for single users, addresses and topics"
-        let unknown = [false, true].flatMap { isGrant in
-            Set(source.unknown.filter { $0.isGrant == isGrant }.map(\.principal)).sorted().map {
+        let unknown = [false, true].flatMap { (isGrant: Bool) -> [Difference] in
+            let principals = Set(source.unknown.filter { $0.isGrant == isGrant }.map(\.principal))
+            return principals.sorted().map {
                 Difference(
                     .acl,
                     $0,

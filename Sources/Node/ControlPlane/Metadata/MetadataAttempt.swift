@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import NodeCore
 
 /// The outcome of one call to the metadata leader.
 package enum MetadataAttempt: Sendable, BinaryCodable {

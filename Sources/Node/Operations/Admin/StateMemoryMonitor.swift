@@ -1,5 +1,6 @@
 import Coordinators
 import NodeCore
+import Partitions
 import Platform
 
 /// Reports one share of the ``StateMemory`` in the metrics, and in health and the log when it runs
