@@ -62,6 +62,8 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
 
     /// Whether `value` deletes nothing that `other` keeps.
     func keepsAll(with value: String, as other: String) -> Bool {
+        // Every change of the metadata compares all pairs of nodes, which nearly always agree.
+        if value == other { return true }
         guard self == .cleanupPolicy else { return limit(value) >= limit(other) }
         return Set(value.split(separator: ",")).isSubset(of: other.split(separator: ","))
     }

@@ -47,7 +47,9 @@ final class SchemaIndex {
     ) throws(RegistryError) -> [StoredVersion] {
         if let job = nextJob(for: subject, in: state) { throw need(job) }
         let alike = Set(fingerprints.flatMap { byFingerprint[$0] ?? [] })
-        return alike.filter { $0.subject == subject ?? $0.subject }.sorted().compactMap { state[$0] }
+        return alike.filter { $0.subject == subject ?? $0.subject }.sorted().compactMap {
+            state[$0]
+        }
     }
 
     // MARK: Sources

@@ -133,7 +133,9 @@ package struct Setting: Sendable {
         "CHRONIK_" + name.uppercased().split(separator: ".").joined(separator: "_")
     }
 
-    package var defaultText: String? { text(ServerConfiguration()) }
+    package var defaultText: String? { text(Self.defaults) }
+
+    private static let defaults = ServerConfiguration()
 }
 
 /// Settings that belong together, under a heading.
