@@ -33,8 +33,9 @@ struct ArgumentParser {
     /// An option and the value that is attached to it, as in `--count=1`, `-n=1` and `-n1`.
     private func split(_ word: String) -> (name: String, value: String?) {
         let (short, rest) = (String(word.prefix(2)), word.dropFirst(2))
+        var options: [ParameterSpec] { path.tree.flatMap(\.options) }
         if short != "--", !rest.isEmpty, rest.first != "=",
-            Self.find(short, before: String(rest), in: path.tree.flatMap(\.options))?.form == .option
+            Self.find(short, before: String(rest), in: options)?.form == .option
         {
             // `-brokers` is a long option that lacks a dash, not `-b` with the value `rokers`.
             let long = "-" + word.prefix { $0 != "=" }
