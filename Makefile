@@ -247,11 +247,12 @@ test-upgrade: setup-all-tests build ## rolling upgrades from releases 0.1.0 to 0
 		CHRONIK_OLD_SERVER=$$old $(PYTEST_RELEASE) -m upgrade Tests/Cluster || exit 1; \
 	done
 
+# Unoptimized, the release configuration compiles in half the time of the debug configuration.
 test-embedding: setup ## a package of its own that embeds the library and brings a log storage
 	for probe in embedding-probe storage-probe; do \
-		$(SWIFT_BUILD) --disable-index-store --package-path Tests/EmbeddingProbe \
-			--scratch-path .build/embedding --product $$probe && \
-		folder=$$(mktemp -d) && .build/embedding/debug/$$probe $$folder && rm -r $$folder || exit 1; \
+		$(SWIFT_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo \
+			--package-path Tests/EmbeddingProbe --scratch-path .build/embedding --product $$probe && \
+		folder=$$(mktemp -d) && .build/embedding/release/$$probe $$folder && rm -r $$folder || exit 1; \
 	done
 
 # Other tasks
