@@ -76,6 +76,8 @@ class Authority:
         certificate, key = self.sign(name, "127.0.0.9")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
+        # Debian 12's Python sets it, and then reports a connection that was cut off as no bytes.
+        context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
         # Whom it finds is looked at afterwards.
         context.verify_mode = ssl.CERT_NONE
         context.load_cert_chain(certificate, key)
