@@ -247,7 +247,7 @@ test-upgrade: setup-all-tests build ## rolling upgrades from releases 0.1.0 to 0
 		CHRONIK_OLD_SERVER=$$old $(PYTEST_RELEASE) -m upgrade Tests/Cluster || exit 1; \
 	done
 
-# Unoptimized, the release configuration compiles in half the time of the debug configuration.
+# Unoptimized, the release configuration compiles faster than the debug configuration.
 test-embedding: setup ## a package of its own that embeds the library and brings a log storage
 	for probe in embedding-probe storage-probe; do \
 		$(SWIFT_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo \
