@@ -22,7 +22,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import event_loops
 import record_batches
-from allowance import resume_loads
+from allowance import resume_loads, steady_loads
 from broker import ENVIRONMENT, SERVER
 from kafka_wire import Closed, ReplicaReader, WrongAnswer
 from ports import free_address
@@ -154,9 +154,9 @@ class Node:
 
     def terminate(self, seconds=SECONDS):
         """As an operator would; returns the exit code."""
-        resume_loads()
-        self.signal(signal.SIGTERM)
-        return self.process.wait(timeout=seconds)
+        with steady_loads():
+            self.signal(signal.SIGTERM)
+            return self.process.wait(timeout=seconds)
 
     def wait_exit(self, seconds=SECONDS):
         return self.process.wait(timeout=seconds)

@@ -9,7 +9,7 @@ from kafka import TopicPartition
 from kafka.admin import KafkaAdminClient
 from kafka.errors import KafkaConnectionError
 
-from allowance import resume_loads
+from allowance import steady_loads
 from cluster import eventually
 from load import ProducerLoad, create_topic
 
@@ -179,15 +179,15 @@ def reassignments(admin, places=None):
 def move(cluster, admin, topic, target):
     """Asks for other replicas and waits until they are there, and nobody else."""
     place = TopicPartition(topic, 0)
-    resume_loads()
-    reassign(admin, place, target)
 
     def done():
         return (not reassignments(admin)
                 and all(replicas(node, topic) == target for node in cluster.nodes)
                 and in_sync(cluster.nodes[0], topic) == sorted(target))
 
-    eventually(done, f"{topic} is on {target}", 60)
+    with steady_loads():
+        reassign(admin, place, target)
+        eventually(done, f"{topic} is on {target}", 60)
     for node in cluster.nodes:
         if node.number not in target:
             eventually(lambda: not folder(node, topic).exists(), f"{node} has let go of {topic}")

@@ -7,6 +7,7 @@ import time
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from allowance import steady_loads
 from cluster import METADATA, eventually, say
 from load import ConsumerLoad, Prober, ProducerLoad, create_topic, setting
 from sizes import sized
@@ -191,7 +192,8 @@ def test_a_follower_that_was_away_catches_up(cluster, history, topic, verify):
     follower.kill()
     for load in loads:
         load.wait_acknowledged(sized(100, full=300))
-    follower.start().wait_ready()
+    with steady_loads():
+        follower.start().wait_ready()
     for load in loads:
         load.wait_acknowledged(50)
     finish(loads, reader)
@@ -217,7 +219,8 @@ def test_a_follower_away_past_the_end_of_the_log_gets_a_snapshot(cluster_factory
     away = sized(300, full=600)
     writer.wait_acknowledged(away)
     before = sum(node.metric("raft_snapshot_transfers_total") for node in cluster.up)
-    follower.start().wait_ready()
+    with steady_loads():
+        follower.start().wait_ready()
     writer.wait_acknowledged(20)
     writer.finish()
     cluster.wait_healthy()
