@@ -14,7 +14,7 @@ from sizes import sized
 PARTITIONS = 4
 ROUNDS = int(os.environ.get("CHRONIK_CRASH_ROUNDS", sized(2, full=6)))
 RECORDS_PER_ROUND = sized(4_000, full=10_000)
-IN_FLIGHT = 500
+IN_FLIGHT = sized(500, full=RECORDS_PER_ROUND)
 
 
 class Load:

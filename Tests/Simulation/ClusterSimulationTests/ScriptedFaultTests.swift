@@ -29,6 +29,7 @@ extension ClusterSimulationTests {
         return outcome
     }
 
+    // Odd seeds overlap the commits of the WAL, so the gates play both kinds.
     @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
     func `a node killed after a topic was deleted has lost nothing that counts`(seed: UInt64) {
         _ = play(seed: seed, faults: .kills) { world, _ in
@@ -47,7 +48,7 @@ extension ClusterSimulationTests {
         }
     }
 
-    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
+    @Test(arguments: sized([2], full: [1, 2]) as [UInt64])
     func `a node that comes back while leaders change soon has the metadata`(seed: UInt64) {
         _ = play(seed: seed, faults: .kills) { world, _ in
             let node = world.nodes[2]
@@ -85,7 +86,7 @@ extension ClusterSimulationTests {
         #expect(outcome.replaced == 1)
     }
 
-    @Test(arguments: sized([1], full: [1, 2]) as [UInt64])
+    @Test(arguments: sized([2], full: [1, 2]) as [UInt64])
     func `a node whose whole log is damaged away is replaced, and nothing else is lost`(
         seed: UInt64
     ) {

@@ -1,10 +1,10 @@
-import TestSizes
 import Testing
 
 @testable import ClusterSimulation
 
 extension ClusterSimulationTests {
-    @Test(arguments: sized([1], full: [1, 2, 3, 4]) as [UInt64])
+    // The seed selects the feature level that the nodes start from.
+    @Test(arguments: [1, 2, 3, 4] as [UInt64])
     func `nodes are upgraded and taken back among crashes and partitions`(seed: UInt64) {
         let plan = ClusterPlan(seed: seed, seconds: 20, faults: [.upgrades, .kills, .partitions])
         let outcome = ClusterRun.play(plan)
