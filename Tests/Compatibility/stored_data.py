@@ -17,7 +17,6 @@ from kafka_wire import NOT_LEADER_OR_FOLLOWER, ReplicaReader
 SECONDS = 60
 LIST_OFFSETS, INIT_PRODUCER_ID = 2, 22
 EARLIEST, LATEST = -2, -1
-UNKNOWN_TOPIC_OR_PARTITION = 3
 # Small files; and nothing expires, however long ago the directory was written.
 SETTINGS = [
     "wal.file.bytes=256KiB",
@@ -48,6 +47,9 @@ class Standalone:
     def kill(self):
         if self.broker.process and self.broker.process.poll() is None:
             self.broker.kill()
+
+    def leader(self, topic, partition):
+        return self.broker.address
 
 
 class ThreeNodes:
@@ -82,6 +84,9 @@ class ThreeNodes:
     def kill(self):
         self.cluster.kill_all()
 
+    def leader(self, topic, partition):
+        return self.cluster.wait_leader(topic, partition).address
+
 
 @contextlib.contextmanager
 def running(folder, node_count):
@@ -102,13 +107,10 @@ def ask_leader(nodes, topic, partition, ask):
     """The error code and offset that `ask` gets from whichever node leads."""
 
     def answered():
-        # Asking every node is cheaper than reading the metadata.
-        for address in nodes.addresses:
-            with ReplicaReader(address) as reader:
-                answer = ask(reader)
-            if answer[0] not in (UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER):
-                return answer
-        return None
+        with ReplicaReader(nodes.leader(topic, partition)) as reader:
+            answer = ask(reader)
+        # After a start, leadership moves to the first replica.
+        return answer[0] != NOT_LEADER_OR_FOLLOWER and answer
 
     return eventually(answered, f"the leader of {topic}-{partition} answers")
 

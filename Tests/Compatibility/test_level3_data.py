@@ -12,12 +12,14 @@ import level3_interfaces
 import registry
 from cluster import eventually
 from level3_data import FORMATS, LETTERS, LINK, ROUNDS, SLOW_WORKERS, WORKERS, Level3Nodes
-from releases import FOLDER, recorded_by_any
+from releases import FOLDER
+from releases import recorded as recorded_lines
 from share_groups import ACCEPT, REJECT, letter_fields, work
 from tiering import consume, take_point, wait_for_no_problem
 
-RECORDED = sorted(FOLDER.glob("*/level3"))
-each_release = pytest.mark.parametrize("recorded", RECORDED, ids=lambda p: p.parent.name)
+pytestmark = pytest.mark.parametrize(
+    "recorded", sorted(FOLDER.glob("*/level3")), ids=lambda path: path.parent.name
+)
 
 
 @pytest.fixture
@@ -87,7 +89,6 @@ def assert_schemas_go_on(nodes, manifest):
     assert "INVALID_RECORD" in refused.stderr
 
 
-@each_release
 def test_the_nodes_open_and_go_on(recorded, manifest, tmp_path):
     with Level3Nodes(tmp_path).unpack(recorded, "nodes", "bucket", "source").running() as nodes:
         assert nodes.content() == manifest["content"]
@@ -103,7 +104,6 @@ def test_the_nodes_open_and_go_on(recorded, manifest, tmp_path):
         wait_for_no_problem(nodes.cluster.node(1))
 
 
-@each_release
 def test_the_bucket_alone_restores_the_cluster(recorded, manifest, tmp_path):
     nodes = Level3Nodes(tmp_path).unpack(recorded, "bucket", "source")
     nodes.prepare_restore()
@@ -116,12 +116,11 @@ def test_the_bucket_alone_restores_the_cluster(recorded, manifest, tmp_path):
         assert_schemas_go_on(nodes, manifest)
 
 
-def test_their_commands_routes_and_metrics_are_still_offered(tmp_path):
-    for name, observed in level3_interfaces.observe(RECORDED[-1], tmp_path).items():
-        assert sorted(recorded_by_any(name) - observed) == [], name
+def test_their_commands_routes_and_metrics_are_still_offered(recorded, tmp_path):
+    for name, observed in level3_interfaces.observe(recorded, tmp_path).items():
+        assert sorted(recorded_lines(recorded.parent, name) - observed) == [], name
 
 
-@each_release
 def test_the_second_round_is_only_in_the_wal(recorded):
     with tarfile.open(recorded / "nodes.tar.xz") as archive:
         segments = [file.name for file in archive if file.name.endswith(".log") and file.size]

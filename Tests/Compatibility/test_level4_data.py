@@ -12,13 +12,15 @@ import registry
 from cluster import eventually
 from level3_data import LINK, ROUNDS, WORKERS
 from level4_data import CHANGED_GROUPS, OVERLAPPED, POSITION, RECORDS, Level4Nodes, of_rounds
-from releases import FOLDER, recorded_by_any
+from releases import FOLDER
+from releases import recorded as recorded_lines
 from share_groups import counts, work
 from stored_data import produce
 from tiering import take_point
 
-RECORDED = sorted(FOLDER.glob("*/level4"))
-each_release = pytest.mark.parametrize("recorded", RECORDED, ids=lambda p: p.parent.name)
+pytestmark = pytest.mark.parametrize(
+    "recorded", sorted(FOLDER.glob("*/level4")), ids=lambda path: path.parent.name
+)
 SKIPPED_OFFSETS = 1_000_000
 
 
@@ -109,7 +111,6 @@ def assert_contexts_go_on(nodes):
         eventually(lambda b=batch, t=f"typed-{name}": produce(nodes, t, 0, b) == (0, 0), "it fits")
 
 
-@each_release
 def test_the_nodes_open_and_go_on(recorded, manifest, tmp_path):
     with Level4Nodes(tmp_path).unpack(recorded, "nodes", "bucket", "source").running() as nodes:
         assert_whole(nodes, manifest)
@@ -125,7 +126,6 @@ def test_the_nodes_open_and_go_on(recorded, manifest, tmp_path):
         take_point(nodes.cluster)
 
 
-@each_release
 def test_the_bucket_alone_restores_the_cluster(recorded, manifest, tmp_path):
     nodes = Level4Nodes(tmp_path).unpack(recorded, "bucket", "source")
     nodes.prepare_restore()
@@ -139,12 +139,11 @@ def test_the_bucket_alone_restores_the_cluster(recorded, manifest, tmp_path):
         assert_the_link_goes_on(nodes)
 
 
-def test_their_commands_routes_and_metrics_are_still_offered(tmp_path):
-    for name, observed in level4_interfaces.observe(RECORDED[-1], tmp_path).items():
-        assert sorted(recorded_by_any(name) - observed) == [], name
+def test_their_commands_routes_and_metrics_are_still_offered(recorded, tmp_path):
+    for name, observed in level4_interfaces.observe(recorded, tmp_path).items():
+        assert sorted(recorded_lines(recorded.parent, name) - observed) == [], name
 
 
-@each_release
 def test_records_are_only_in_a_wal_with_overlapping_commits(recorded):
     with tarfile.open(recorded / "nodes.tar.xz") as archive:
         files = {file.name: archive.extractfile(file).read() for file in archive if file.isfile()}
