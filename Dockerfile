@@ -5,7 +5,7 @@ WORKDIR /source
 COPY . .
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends make \
-    && make build && scripts/image --unpacked /image
+    && make build-shipped && scripts/image --unpacked /image
 
 FROM scratch
 COPY --from=build /image /

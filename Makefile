@@ -46,19 +46,18 @@ PYTEST_REST := $(PYTEST) -m 'not (tour or timing or upgrade or install or races)
 PYTEST_RELEASE := TEST_SIZE=full CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
 	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} $(PYTEST)
 
+PLAY := --seconds 3 --processes $$(nproc) --seeds
 # The arguments are the folder of the programs, and the fixed seeds.
 define play-seeds
-	$(1)/chronik-sim cluster --seeds $(2) --seconds 3 --processes $$(nproc)
-	$(1)/chronik-sim cluster --seconds 3 --processes $$(nproc) \
-		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
-	$(1)/chronik-sim link --seconds 3 --processes $$(nproc) \
-		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(LINK_SEEDS) - 1))
+	$(1)/chronik-sim cluster $(PLAY) $(2)
+	$(1)/chronik-sim cluster $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
+	$(1)/chronik-sim link $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(LINK_SEEDS) - 1))
 endef
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-tests setup-all-tests run programs build build-shipped build-server build-sim \
 	build-tests check test test-all test-long test-core test-first-seeds test-tour test-simulation-long \
-	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
+	test-unit test-integration test-seeds test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
 	test-object-storage test-packaging test-install package image release install soak console-picture \
 	test-mutations test-races test-release lint lint-planted format clean
@@ -162,11 +161,14 @@ test-unit: build-tests ## the other unit tests
 test-integration: build-tests ## whole nodes, groups and logs under faults, in one process
 	scripts/swift-tests --filter '$(INTEGRATION)'
 
+test-seeds: build-tests ## those of them that play seeds of the simulations
+	scripts/swift-tests --filter '^(ClusterSimulation|RaftSimulation|Simulator)Tests\.'
+
 test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftTests
 	scripts/swift-tests --filter '$(or $(FILTER),.)'
 
 test-first-seeds: programs ## clusters under faults: seeds 1 to 5
-	.build/bin/chronik-sim cluster --seeds 1-5 --seconds 3 --processes $$(nproc)
+	.build/bin/chronik-sim cluster $(PLAY) 1-5
 
 test-simulation: programs ## seeds 6 to 10, and SIMULATION_SEEDS=5 and LINK_SEEDS=2 from the commit
 	$(call play-seeds,.build/bin,6-10)
