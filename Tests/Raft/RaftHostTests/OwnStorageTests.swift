@@ -110,6 +110,8 @@ import Testing
     @Test func `a failed sync ends the replica`() async throws {
         let host = try await openHost()
         let group = try await create(on: host)
+        // A read waits for the election, whose sync must not be the one that fails.
+        _ = try await group.read { $0.values }
         journal.state.withLock { $0.failsSyncs = true }
         await #expect(throws: RaftError.outcomeUnknown) { try await group.propose(.set("a", "1")) }
         journal.state.withLock { $0.failsSyncs = false }
