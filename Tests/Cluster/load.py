@@ -142,10 +142,13 @@ class ProducerLoad:
         """Until so many records more are acknowledged than are now."""
         with self.changed:
             wanted = self.acknowledged + more
-            self.allowance.grant(more)
-            done = self.changed.wait_for(lambda: self.acknowledged >= wanted, seconds)
-            assert done, f"{self.name}: {more + self.acknowledged - wanted} of {more} " \
-                         f"acknowledged in {seconds} s; errors {self.errors[:3]}"
+            # Records for a partition that the client cannot reach use up a grant, too.
+            for _ in range(seconds):
+                self.allowance.grant(wanted - self.acknowledged)
+                if self.changed.wait_for(lambda: self.acknowledged >= wanted, 1):
+                    return
+            raise AssertionError(f"{self.name}: {more + self.acknowledged - wanted} of {more} "
+                                 f"acknowledged in {seconds} s; errors {self.errors[:3]}")
 
     def finish(self, expect_all=True):
         self.stopping.set()
