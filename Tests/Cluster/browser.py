@@ -12,8 +12,11 @@ from selenium.webdriver.common.by import By
 from broker import ROOT
 from cluster import NotServed, eventually
 from ports import free_port
+from sizes import sized
 
 SCREENSHOTS = ROOT / ".build/console-screenshots"
+# Chromium's engine without the browser around it, where the distribution has it.
+SHELL = "/usr/lib/chromium/chromium-headless-shell"
 DESKTOP, PHONE = (1280, 800), (375, 740)
 ARGUMENTS = [
     "--headless", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--lang=en-US",
@@ -45,12 +48,12 @@ def program(name):
 
 
 class Browser:
-    def __init__(self, directory):
+    def __init__(self):
         options = webdriver.ChromeOptions()
-        options.binary_location = program("chromium")
+        options.binary_location = SHELL if os.path.exists(SHELL) else program("chromium")
         # Chromium does not start as root with its sandbox.
         as_root = ["--no-sandbox"] if os.getuid() == 0 else []
-        for argument in [*ARGUMENTS, *as_root, f"--user-data-dir={directory}"]:
+        for argument in [*ARGUMENTS, *as_root]:
             options.add_argument(argument)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
         options.add_experimental_option("prefs", {"credentials_enable_service": False})
@@ -230,5 +233,7 @@ def inspect(browser, name):
     assert browser.unlabelled() == []
     for device, size in [("phone", PHONE), ("desktop", DESKTOP)]:
         browser.resize(size)
-        browser.screenshot(SCREENSHOTS / f"{name}-{device}.png")
+        # Only people look at these, and drawing one costs more than the checks.
+        if sized(False, full=True):
+            browser.screenshot(SCREENSHOTS / f"{name}-{device}.png")
         assert browser.overflowing() == [], f"{name} on a {device}"

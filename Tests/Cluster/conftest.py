@@ -116,12 +116,12 @@ def clusters(bucket, cluster_factory):
 
 
 @pytest.fixture(scope="session")
-def chromium(tmp_path_factory):
+def chromium():
     """One for all tests of a process; whoever has used it resets it."""
     # Runs without a browser are spared the import of Selenium.
     from browser import Browser
 
-    browser = Browser(tmp_path_factory.mktemp("chromium"))
+    browser = Browser()
     yield browser
     browser.close()
 

@@ -164,7 +164,7 @@ def take_picture(path):
                 shop.start()
                 # The plots are to show some minutes.
                 time.sleep(PICTURE_SECONDS)
-                browser = Browser(directory / "browser")
+                browser = Browser()
                 try:
                     browser.resize((1280, 830))
                     browser.log_in(shop.node(1).admin_address, ADMIN, shop.passwords[ADMIN])
