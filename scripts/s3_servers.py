@@ -1,6 +1,7 @@
 """S3 servers on loopback, for the tests: moto, SeaweedFS and MinIO."""
 
 import contextlib
+import functools
 import json
 import os
 import resource
@@ -12,7 +13,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import boto3  # type: ignore[import-untyped]
 import botocore.config  # type: ignore[import-untyped]
 import botocore.exceptions  # type: ignore[import-untyped]
 import botocore.session  # type: ignore[import-untyped]
@@ -37,16 +37,21 @@ def installed() -> str:
     sys.exit(INSTALLATION)
 
 
-def client(endpoint: str, access_key: str = ACCESS_KEY, secret_key: str = SECRET_KEY) -> Any:
-    """A boto3 client that makes one attempt, and ignores the user's profiles and proxies."""
-    if not endpoint.startswith(f"http://{HOST}:"):
-        raise ValueError(f"{endpoint} is not on loopback")
-    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    session = botocore.session.Session({
+@functools.cache
+def session() -> Any:
+    """One for all clients, since each session parses the description of S3 anew."""
+    return botocore.session.Session({
         "profile": (None, None, None, None),
         "config_file": (None, None, os.devnull, None),
         "credentials_file": (None, None, os.devnull, None),
     })
+
+
+def client(endpoint: str, access_key: str = ACCESS_KEY, secret_key: str = SECRET_KEY) -> Any:
+    """A client of AWS's that makes one attempt, and ignores the user's profiles and proxies."""
+    if not endpoint.startswith(f"http://{HOST}:"):
+        raise ValueError(f"{endpoint} is not on loopback")
+    os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     config = botocore.config.Config(
         proxies={},
         retries={"total_max_attempts": 1},
@@ -55,7 +60,7 @@ def client(endpoint: str, access_key: str = ACCESS_KEY, secret_key: str = SECRET
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
     )
-    return boto3.Session(botocore_session=session).client(
+    return session().create_client(
         "s3",
         endpoint_url=endpoint,
         region_name=REGION,
@@ -136,7 +141,7 @@ def command(kind: str, directory: Path, ports: list[int]) -> list[str]:
     port = ports[0]
     if kind == "moto":
         script = Path(__file__).resolve().with_name("locked_moto.py")
-        return [sys.executable, str(script), "--host", HOST, "--port", str(port)]
+        return [sys.executable, str(script), str(port)]
     if kind not in PROGRAMS:
         raise ValueError(f"the S3 server is moto, seaweedfs or minio, not {kind!r}")
     if kind == "seaweedfs":
@@ -170,6 +175,7 @@ def running(kind: str, directory: Path, free_port: Callable[[], int]) -> Iterato
         "AWS_EC2_METADATA_DISABLED": "true",
         # Larger objects go to files, so that moto's memory stays small.
         "MOTO_S3_DEFAULT_KEY_BUFFER_SIZE": str(1 << 20),
+        "MOTO_DISABLE_GLOBAL_CORS": "true",
         "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1",
         "MINIO_ROOT_USER": ACCESS_KEY,
         "MINIO_ROOT_PASSWORD": SECRET_KEY,
