@@ -1,74 +1,63 @@
 """Debian's Chromium without a window, driven as a user would, with a record of what went wrong."""
 
-import json
-import os
+import base64
 import re
-import shutil
-
-from selenium import webdriver
-from selenium.webdriver import ActionChains, Keys
-from selenium.webdriver.common.by import By
 
 from broker import ROOT
 from cluster import NotServed, eventually
-from ports import free_port
+from devtools import Tab
 from sizes import sized
 
 SCREENSHOTS = ROOT / ".build/console-screenshots"
-# Chromium's engine without the browser around it, where the distribution has it.
-SHELL = "/usr/lib/chromium/chromium-headless-shell"
 DESKTOP, PHONE = (1280, 800), (375, 740)
-ARGUMENTS = [
-    "--headless", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--lang=en-US",
-    # It talks to loopback and to nothing else.
-    "--disable-background-networking", "--disable-component-update", "--disable-sync",
-    "--no-first-run", "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
-    # Chromium's own interface and spare processes would double the cost of its start.
-    "--disable-extensions", "--disable-software-rasterizer",
-    "--disable-features=InitialWebUI,PreloadTopChromeWebUI,SpareRendererForSitePerProcess,"
-    "WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIOmniboxPopup,WebUIReloadButton",
-    # An animation has the processor draw 60 frames a second.
-    "--force-prefers-reduced-motion", "--disable-smooth-scrolling",
-]
 CONTROLS = "a, button, input, select, textarea, [tabindex='0']"
 # A control's name, as a screen reader would say it.
 LABEL = """const label = (one) => one.getAttribute("aria-label")
     || (one.labels && one.labels.length ? one.labels[0].firstChild : one).textContent.trim();"""
-NEXT_CHANGE = """const [done] = arguments;
-const observer = new MutationObserver(() => done(observer.disconnect()));
-observer.observe(document, {subtree: true, childList: true, characterData: true});
-setTimeout(() => done(observer.disconnect()), 200);"""
+NEXT_CHANGE = """await new Promise((done) => {
+    const observer = new MutationObserver(() => done(observer.disconnect()));
+    observer.observe(document, {subtree: true, childList: true, characterData: true});
+    setTimeout(() => done(observer.disconnect()), 200);
+});"""
+USABLE = "one.checkVisibility({visibilityProperty: true, opacityProperty: true}) && !one.disabled"
+# The middle of a control, unless something covers it. A page that moves before the click arrives
+# must not take it for a click on something else.
+AIM = """one.scrollIntoView({block: "nearest", inline: "nearest"});
+    const [box] = one.getClientRects();
+    const [x, y] = [box.x + box.width / 2, box.y + box.height / 2];
+    if (!one.contains(document.elementFromPoint(x, y))) return null;
+    window.aim = {one, isHit: false};
+    window.guard ??= (event) => {
+        aim.isHit = aim.one.contains(event.target);
+        if (aim.isHit) return;
+        event.preventDefault();
+        event.stopPropagation();
+    };
+    addEventListener("click", guard, {capture: true, once: true});
+    return {x, y};"""
 
 
-def program(name):
-    path = shutil.which(name)
-    assert path, f"{name} is not installed; run scripts/setup --all-tests"
-    return path
+class Keys:
+    """Each is one character, so that it can be appended to a text."""
+
+    TAB, ENTER, ESCAPE, DELETE, ARROW_LEFT = "\t", "\r", "\x1b", "\x7f", "\ue000"
 
 
-class Browser:
+NAMED_KEYS = {Keys.TAB: ("Tab", 9), Keys.ENTER: ("Enter", 13), Keys.ESCAPE: ("Escape", 27),
+              Keys.DELETE: ("Delete", 46), Keys.ARROW_LEFT: ("ArrowLeft", 37)}
+SHIFT = 8
+
+
+class Browser(Tab):
     def __init__(self):
-        options = webdriver.ChromeOptions()
-        options.binary_location = SHELL if os.path.exists(SHELL) else program("chromium")
-        # Chromium does not start as root with its sandbox.
-        as_root = ["--no-sandbox"] if os.getuid() == 0 else []
-        for argument in [*ARGUMENTS, *as_root]:
-            options.add_argument(argument)
-        options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
-        options.add_experimental_option("prefs", {"credentials_enable_service": False})
-        # With the driver's path given, Selenium downloads nothing.
-        service = webdriver.ChromeService(program("chromedriver"), port=free_port())
-        self.driver = webdriver.Chrome(options, service)
+        super().__init__()
         self.origins = set()
         self.reset()
 
-    def close(self):
-        self.driver.quit()
-
     def reset(self):
         """As if it had never been anywhere."""
-        self.driver.get("about:blank")
+        self.leave()
+        self.devtools("Network.disable")
         self.devtools("Network.clearBrowserCookies")
         for origin in self.origins:
             self.devtools("Storage.clearDataForOrigin", origin=origin, storageTypes="local_storage")
@@ -76,32 +65,40 @@ class Browser:
         self.resize(DESKTOP)
         self.prefer("light")
         self.errors()
-        self.requests()
+        self.requests.clear()
 
-    def devtools(self, command, **parameters):
-        return self.driver.execute_cdp_cmd(command, parameters)
+    def record_requests(self):
+        """Until the next reset, the address of each is added to `requests`."""
+        self.devtools("Network.enable", maxTotalBufferSize=0, maxResourceBufferSize=0)
 
-    def resize(self, size, scale=1):
+    def resize(self, size, is_drawn=False):
+        """The page is laid out in full, but drawing more than a corner would be a third dearer."""
+        self.size = size
+        corner = {"viewport": {"x": 0, "y": 0, "width": 1, "height": 1, "scale": 1}}
         self.devtools("Emulation.setDeviceMetricsOverride", width=size[0], height=size[1],
-                      deviceScaleFactor=scale, mobile=False)
+                      deviceScaleFactor=1, mobile=False, **({} if is_drawn else corner))
+        # A page hears of its new size with the next frame.
+        self.run("do await new Promise(requestAnimationFrame); while (innerWidth !== arguments[0])",
+                 size[0])
 
     def prefer(self, scheme):
         self.devtools("Emulation.setEmulatedMedia",
                       features=[{"name": "prefers-color-scheme", "value": scheme}])
 
-    def run(self, script, *arguments):
-        return self.driver.execute_script(script, *arguments)
-
     def open(self, address, page=""):
         self.origins.add(f"http://{address}")
-        self.driver.get(f"http://{address}/#/{page}")
+        self.navigate(f"http://{address}/#/{page}")
+
+    def leave(self):
+        self.navigate("about:blank")
 
     def go(self, page):
         """Another page of the console, without loading it again."""
-        self.driver.execute_async_script("""const [hash, done] = arguments;
-            if (location.hash === hash) done();
-            addEventListener("hashchange", () => done(), {once: true});
-            location.hash = hash;""", f"#/{page}")
+        self.run("""const [hash] = arguments;
+            if (location.hash !== hash) await new Promise((done) => {
+                addEventListener("hashchange", () => done(), {once: true});
+                location.hash = hash;
+            });""", f"#/{page}")
 
     # What it shows
 
@@ -114,13 +111,13 @@ class Browser:
                 return (found := condition())
             finally:
                 if not found:
-                    self.driver.execute_async_script(NEXT_CHANGE)
+                    self.run(NEXT_CHANGE)
 
         return eventually(look, what)
 
-    def texts(self, selector):
+    def texts(self, selector, frame=None):
         return self.run("return [...document.querySelectorAll(arguments[0])]"
-                        ".map((one) => one.textContent)", selector)
+                        ".map((one) => one.textContent)", selector, frame=frame)
 
     def wait(self, *texts, within="body"):
         """Until all of these are shown, and nothing is loading."""
@@ -163,24 +160,59 @@ class Browser:
 
     def screenshot(self, path):
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(self.driver.get_screenshot_as_png())
+        self.resize(self.size, is_drawn=True)
+        path.write_bytes(base64.b64decode(self.devtools("Page.captureScreenshot")["data"]))
+        self.resize(self.size)
 
     # The pointer
 
-    def control(self, label):
-        return self.until(lambda: self.run(f"""{LABEL}
-            return [...(document.querySelector("dialog[open]") || document)
-                .querySelectorAll(arguments[0])].find((one) => label(one) === arguments[1])""",
-            CONTROLS, label), f"there is a control {label!r}")
+    def try_control(self, label, script, *arguments):
+        """Runs the script with the control as `one`, if it is there and nothing is loading."""
+        return self.run(f"""{LABEL}
+            const one = [...(document.querySelector("dialog[open]") || document)
+                .querySelectorAll(arguments[0])].find((one) => label(one) === arguments[1]);
+            if (!one || document.querySelector(".loading")) return null;
+            {script}""", CONTROLS, label, *arguments)
+
+    def control(self, label, expression="one.tagName"):
+        """Waits for the control, and evaluates the expression with it as `one`."""
+        return self.until(lambda: self.try_control(label, f"return [{expression}]"),
+                          f"there is a control {label!r}")[0]
+
+    def is_displayed(self, label):
+        return self.control(label, "one.checkVisibility({visibilityProperty: true})")
 
     def click(self, label):
-        self.control(label).click()
+        def clicked():
+            if not (point := self.try_control(label, f"if (!({USABLE})) return null; {AIM}")):
+                return False
+            for kind in ["mousePressed", "mouseReleased"]:
+                self.devtools("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1,
+                              **point)
+            return self.run("return aim.isHit")
+
+        self.until(clicked, f"{label!r} can be clicked")
+
+    def use(self, label, script, *arguments):
+        self.until(lambda: self.try_control(
+            label, f"if (!({USABLE})) return null; one.focus(); {script}; return true", *arguments),
+            f"{label!r} can be used")
 
     def fill(self, label, text):
-        self.control(label).send_keys(Keys.CONTROL, "a", Keys.NULL, text or Keys.DELETE)
+        """Replaces its text at once, as pasting does; a final Enter is pressed."""
+        self.use(label, "one.select()")
+        if pasted := text.removesuffix(Keys.ENTER):
+            self.devtools("Input.insertText", text=pasted)
+        self.press(text.removeprefix(pasted) if pasted else Keys.DELETE + text)
 
     def choose(self, label, option):
-        self.control(label).find_element(By.XPATH, f"option[.='{option}']").click()
+        self.use(label, """const option = [...one.options].find((each) =>
+                each.textContent === arguments[2] && !each.disabled);
+            if (!option) return null;
+            if (option.selected) return true;
+            option.selected = true;
+            for (const type of ["input", "change"])
+                one.dispatchEvent(new Event(type, {bubbles: true}))""", option)
 
     def log_in(self, address, user, password, page=""):
         self.open(address, page)
@@ -190,12 +222,16 @@ class Browser:
 
     # The keyboard
 
-    def press(self, *keys):
-        ActionChains(self.driver).send_keys(*keys).perform()
+    def press(self, *keys, modifiers=0):
+        for key in "".join(keys):
+            name, code = NAMED_KEYS.get(key, (key, 0))
+            text = key if key in (name, Keys.ENTER) else ""
+            for kind in ["keyDown", "keyUp"]:
+                self.devtools("Input.dispatchKeyEvent", type=kind, key=name, text=text,
+                              windowsVirtualKeyCode=code, modifiers=modifiers)
 
     def tab_back(self):
-        ActionChains(self.driver).key_down(Keys.SHIFT).send_keys(Keys.TAB).key_up(
-            Keys.SHIFT).perform()
+        self.press(Keys.TAB, modifiers=SHIFT)
 
     def focused(self):
         return self.run(f"{LABEL} return label(document.activeElement)")
@@ -215,17 +251,11 @@ class Browser:
 
     def errors(self):
         """The errors and warnings in its console; a failed request as its status."""
-        return [
-            int(found[1]) if (found := re.search(r"with a status of (\d+)", text)) else text
-            for entry in self.driver.get_log("browser")
-            if entry["level"] in ("SEVERE", "WARNING") and (text := entry["message"])
-        ]
-
-    def requests(self):
-        log = self.driver.get_log("performance")
-        events = (json.loads(entry["message"])["message"] for entry in log)
-        return [event["params"]["request"]["url"] for event in events
-                if event["method"] == "Network.requestWillBeSent"]
+        # What the page has reported arrives before this answer.
+        self.run("")
+        texts, self.complaints = self.complaints, []
+        return [int(found[1]) if (found := re.search(r"with a status of (\d+)", text)) else text
+                for text in texts]
 
 
 def inspect(browser, name):

@@ -6,9 +6,8 @@ import struct
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
-from selenium.webdriver import Keys
 
-from browser import inspect
+from browser import Keys, inspect
 from cluster import SECONDS, Cluster, eventually, stand_alone
 from command import Chronik
 from console_api import CHANGES, Caller
@@ -87,7 +86,7 @@ class Office:
         self.show(page)
         browser.click(opener)
         for label, text in dict(fill).items():
-            is_choice = browser.control(label).tag_name == "select"
+            is_choice = browser.control(label) == "SELECT"
             (browser.choose if is_choice else browser.fill)(label, text)
 
         def preview(is_open):
@@ -282,8 +281,8 @@ def test_records_are_decoded_filtered_linked_and_downloaded(office):
     browser.wait_column("Messages", "Key", ["large", "ping", "cut", "unknown", "bare", long_key])
     browser.fill("Fields", "value.total > 5 and key != ping" + Keys.ENTER)
     browser.wait_column("Messages", "Key", ["large", long_key])
-    assert "where=value.total+%3E+5" in browser.driver.current_url
-    browser.driver.refresh()
+    assert "where=value.total+%3E+5" in browser.run("return location.href")
+    browser.refresh()
     browser.wait_column("Messages", "Key", ["large", long_key])
     first, second = map(json.loads, saved("Download", "orders.jsonl").splitlines())
     assert json.loads(first["value"]["decoded"]["json"]["data"])["total"] == 100

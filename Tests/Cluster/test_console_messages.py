@@ -5,9 +5,8 @@ import struct
 import uuid
 
 import pytest
-from selenium.webdriver import Keys
 
-from browser import PHONE, SCREENSHOTS, inspect
+from browser import PHONE, SCREENSHOTS, Keys, inspect
 from cluster import eventually
 from test_console_changes import Office
 
@@ -105,7 +104,7 @@ def test_a_decoder_is_kept_in_the_address_and_applies_everywhere(office):
     browser.choose("Value decoder", "Double")
     values = ["Not decoded 6e 6f 20 6e 75 6d 62 65 72", "20.0", "1.5"]
     browser.wait_column("Messages", "Value", values)
-    browser.driver.refresh()
+    browser.refresh()
     browser.wait_column("Messages", "Value", values)
     inspect(browser, "decoders")
     browser.click("Partition 0, offset 2")
@@ -193,7 +192,7 @@ def test_a_record_is_copied_with_and_without_the_clipboard_api(office):
             assert browser.run("return realClipboard.readText()") == expected
         browser.run("Object.defineProperty(navigator, 'clipboard', {value: undefined})")
     inspect(browser, "record-copied")
-    browser.driver.refresh()
+    browser.refresh()
 
 
 def test_a_record_is_sent_again_byte_for_byte(office):
@@ -221,7 +220,7 @@ def test_a_record_is_sent_again_byte_for_byte(office):
 
     def change_the_value():
         browser.choose("Value format", "Text")
-        assert browser.control("Value").get_property("value") == "text"
+        assert browser.control("Value", "one.value") == "text"
         browser.fill("Value", "edited")
         inspect(browser, "send-again")
 
@@ -284,7 +283,7 @@ def test_on_a_phone_a_topic_opens_on_its_first_record(office):
     browser.resize(PHONE)
     bottom = browser.run("return document.querySelector('tbody tr').getBoundingClientRect().bottom")
     assert bottom <= PHONE[1]
-    assert not browser.control("Key decoder").is_displayed()
+    assert not browser.is_displayed("Key decoder")
     browser.click("Options")
     browser.choose("Key decoder", "Hexadecimal")
     browser.wait_column("Messages", "Key", [b"order-1".hex()] * 3)

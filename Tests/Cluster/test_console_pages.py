@@ -7,12 +7,10 @@ import urllib.parse
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from selenium.webdriver import Keys
-from selenium.webdriver.common.by import By
 
 import s3_servers
 from broker import ROOT
-from browser import PHONE, SCREENSHOTS, inspect
+from browser import PHONE, SCREENSHOTS, Keys, inspect
 from cluster import SECONDS, stand_alone
 from command import Chronik
 from ports import free_port
@@ -55,13 +53,15 @@ def shop(tmp_path_factory, s3_endpoint):
 @pytest.fixture
 def browser(chromium):
     """No test may leave an error that it did not expect, or a request to another origin."""
+    chromium.record_requests()
     yield chromium
+    errors = chromium.errors()
     origins = tuple(f"{origin}/" for origin in chromium.origins)
     # The browser draws the icon of a date's field from a data URL.
-    outside = [url for url in chromium.requests() if not url.startswith((*origins, "data:"))]
-    errors = chromium.errors()
+    outside = [url for url in chromium.requests if not url.startswith((*origins, "data:"))]
+    has_recorded = bool(chromium.requests)
     chromium.reset()
-    assert not errors and not outside, (errors, outside)
+    assert has_recorded and not errors and not outside, (errors, outside)
 
 
 @pytest.fixture
@@ -87,13 +87,13 @@ def test_a_user_logs_in_and_out(browser, shop):
     inspect(browser, "login")
     browser.fill("Password", shop.passwords[ADMIN] + Keys.ENTER)
     browser.wait("warehouse", "User:admin", "Node 2")
-    browser.driver.refresh()
+    browser.refresh()
     browser.wait("warehouse")
     browser.go("no/such/page")
     browser.wait("No such page")
     browser.click("Log out")
     browser.wait("Log in to Chronik")
-    browser.driver.refresh()
+    browser.refresh()
     browser.click("Use the admin token")
     browser.fill("Admin token", shop.token + Keys.ENTER)
     browser.wait("Token:admin", "Nodes up")
@@ -123,12 +123,12 @@ def test_every_page_shows_the_cluster_on_a_desktop_and_a_phone(admin):
     inspect(admin, "overview-dark")
 
     admin.resize(PHONE)
-    assert not admin.control("Topics").is_displayed()
+    assert not admin.is_displayed("Topics")
     admin.click("Menu")
     admin.screenshot(SCREENSHOTS / "menu-phone.png")
     admin.click("Topics")
     admin.wait("Lag by group")
-    assert not admin.control("Nodes").is_displayed()
+    assert not admin.is_displayed("Nodes")
 
 
 def test_lists_are_searched_sorted_and_paged(admin, shop):
@@ -144,7 +144,7 @@ def test_lists_are_searched_sorted_and_paged(admin, shop):
     admin.wait_column("groups", "Lag", ["7", "60", "40"])
     admin.click("Lag")
     admin.wait_column("groups", "Group", ["ledger-b", "ledger-c", "ledger-a"])
-    admin.driver.refresh()
+    admin.refresh()
     admin.wait_column("groups", "Lag", ["60", "40", "7"])
     admin.fill("Search groups", "nothing of the kind")
     admin.wait("No groups match")
@@ -197,7 +197,7 @@ def test_messages_are_read_filtered_and_followed(admin, shop):
     admin.fill("Offset", "1" + Keys.ENTER)
     admin.wait_column("Messages", "Key", ["binary", "long", "tombstone"])
     admin.choose("From", "Time")
-    admin.run("arguments[0].value = '2010-01-01T00:00'", admin.control("Local time"))
+    admin.control("Local time", "one.value = '2010-01-01T00:00'")
     admin.click("Search")
     admin.wait_column("Messages", "Key", ["long", "tombstone"])
     admin.choose("From", "Oldest")
@@ -241,7 +241,7 @@ def test_offsets_are_reset_by_keyboard_alone_after_a_preview(browser, shop):
     browser.wait("Log in to Chronik")
     browser.press(ADMIN, Keys.TAB, shop.passwords[ADMIN], Keys.ENTER)
     browser.wait("Nodes up")
-    browser.driver.refresh()
+    browser.refresh()
     browser.wait("Nodes up")
     browser.press(Keys.TAB)
     assert browser.focused() == "Skip to content"
@@ -334,7 +334,7 @@ def test_a_script_stays_text(admin, shop):
         admin.until(lambda: "".join(admin.texts(selector)).count(SCRIPT) >= times,
                     f"{selector} shows the script {times} times")
         assert admin.texts("main img, main script, dialog img, dialog script") == []
-        assert admin.driver.title.endswith(" · Chronik")
+        assert admin.run("return document.title").endswith(" · Chronik")
 
     admin.go("topics/hostile?tab=messages")
     shown("main", 4)
@@ -352,7 +352,7 @@ def test_a_script_stays_text(admin, shop):
     inspect(admin, "script")
     admin.go(f"topics?search={urllib.parse.quote(SCRIPT)}")
     admin.wait("No topics match")
-    assert admin.control("Search topics").get_property("value") == SCRIPT
+    assert admin.control("Search topics", "one.value") == SCRIPT
     # Even a mistake in the console could not parse it.
     assert admin.run("try { document.body.innerHTML = arguments[0] } catch (e) { return e.name }",
                      SCRIPT) == "TypeError"
@@ -380,20 +380,21 @@ def other_site():
 
 
 # Returns, for each attempt, the status that the page could read, or else how it ended.
-FROM_ANOTHER_SITE = """const [origin, reset, key, done] = arguments;
+FROM_ANOTHER_SITE = """const [origin, reset, key] = arguments;
 const attempt = (path, options) => fetch(origin + path, {credentials: "include", ...options})
     .then((response) => response.status || response.type, () => "blocked");
 const headers = {"X-Chronik-Console": key, "Content-Type": "application/json"};
 const post = {method: "POST", body: JSON.stringify(reset)};
 const frame = Object.assign(document.createElement("iframe"), {src: origin});
-frame.onload = async () => done([
+document.body.append(frame);
+await new Promise((done) => frame.onload = done);
+return [
     await attempt("/"),
     await attempt("/api/v1/topics"),
     await attempt("/api/v1/topics", {headers}),
     await attempt("/api/v1/group/reset", {...post, headers}),
     await attempt("/api/v1/group/reset", {...post, mode: "no-cors"}),
-]);
-document.body.append(frame);"""
+];"""
 
 
 def assert_closed_to(site, browser, address, group, topic):
@@ -402,13 +403,11 @@ def assert_closed_to(site, browser, address, group, topic):
     reset = {"group": group, "topic": topic, "to": "start", "dry_run": False}
     assert browser.errors() == []
     browser.open(site)
-    results = browser.driver.execute_async_script(
-        FROM_ANOTHER_SITE, f"http://{address}", reset, key)
+    results = browser.run(FROM_ANOTHER_SITE, f"http://{address}", reset, key)
     assert results[:4] == ["blocked"] * 4 and results[4] in ("blocked", "opaque")
     assert any("frame-ancestors" in str(error) for error in browser.errors())
-    browser.driver.switch_to.frame(browser.driver.find_element(By.TAG_NAME, "iframe"))
-    assert browser.texts("#app") == []
-    browser.driver.switch_to.default_content()
+    [frame] = browser.frames()
+    assert browser.texts("#app", frame) == []
     browser.open(address, f"groups/{group}")
     browser.wait_column("offsets", "Committed", ["1"])
 

@@ -164,7 +164,7 @@ def test_a_node_that_has_just_started_is_measuring(cluster_factory, browser):
     browser.wait_column("Busiest topics", "In", ["measuring"])
     assert "No traffic" not in browser.texts("main")[0]
     inspect(browser, "overview-measuring")
-    browser.driver.refresh()
+    browser.refresh()
     browser.wait("No traffic")
     assert browser.errors() == []
 

@@ -79,7 +79,7 @@ def test_stopped_nodes_are_one_problem(cluster_factory, browser):
     browser.wait("1 problem", "2 partitions unavailable", "node 3 is down", *consequences,
                  "chronik cluster replace 3", within=".health")
     inspect(browser, "overview-node-down")
-    browser.driver.get("about:blank")
+    browser.leave()
 
     site.cluster.node(2).kill()
     eventually(lambda: "other" in [one["kind"] for one in node.health()["causes"]], "no majority")
@@ -115,7 +115,7 @@ def test_single_replicas_are_one_warning_whose_command_ends_it(cluster_factory, 
     browser.click("Create")
     browser.wait("With one replica", within="dialog")
     inspect(browser, "topic-create-one-replica")
-    browser.driver.get("about:blank")
+    browser.leave()
     browser.open(node.admin_address, "topics/celery?tab=partitions")
     browser.wait("One replica", "chronik cluster reassign celery")
     inspect(browser, "topic-one-replica")
