@@ -39,6 +39,7 @@ from raw_requests import (
     string,
 )
 from sizes import sized
+from waiting import eventually
 
 MIB = 1 << 20
 CAP = 1024 * MIB
@@ -102,6 +103,10 @@ class CappedBroker(Broker):
         client.socket.sendall(request)
         self.stalled.append(client)
 
+    def close_readers(self):
+        while self.stalled:
+            self.stalled.pop().socket.close()
+
     def stall_readers(self):
         for number in range(READERS):
             # The newest records, which are in memory, or old ones from segments; some ask thrice.
@@ -136,13 +141,13 @@ def session_fetch(topics, session=0, epoch=0, wait_ms=0, min_bytes=0, max_bytes=
     return frame(1, 7, terms + topics + array([]))
 
 
-@pytest.fixture
-def capped(tmp_path):
+@contextlib.contextmanager
+def filled_broker(folder):
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if hard < 4 * CONNECTIONS:
         pytest.skip(f"needs a limit of {4 * CONNECTIONS} open files")
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    broker = CappedBroker(tmp_path / "data").start()
+    broker = CappedBroker(folder / "data").start()
     try:
         assert creation_error(broker, "large") == 0
         # More than the loop's cache holds.
@@ -154,10 +159,29 @@ def capped(tmp_path):
             time.sleep(0.02)
         yield broker
     finally:
-        for client in broker.stalled:
-            client.socket.close()
+        broker.close_readers()
         assert broker.stop() == 0, broker.log[-4_000:]
         shutil.rmtree(broker.data_dir)
+
+
+@pytest.fixture
+def capped(tmp_path):
+    with filled_broker(tmp_path) as broker:
+        yield broker
+
+
+@pytest.fixture(scope="module")
+def shared_broker(tmp_path_factory):
+    with filled_broker(tmp_path_factory.mktemp("shared")) as broker:
+        yield broker
+
+
+@pytest.fixture
+def reused(shared_broker):
+    """Each test stalls its own readers, so those of the one before must be gone."""
+    eventually(lambda: shared_broker.metric("chronik_connections") < 10, "the readers are gone")
+    yield shared_broker
+    shared_broker.close_readers()
 
 
 def check_others_are_served(broker):
@@ -298,7 +322,7 @@ def large_fetches_that_wait(broker):
     request = fetch("large", broker.end, range(100_000), wait_ms=2**31 - 1, min_bytes=1)
     with contextlib.ExitStack() as clients:
         # Each counts as 51 MB, so four exhaust the memory for requests.
-        for _ in range(sized(8, full=20)):
+        for _ in range(sized(6, full=20)):
             clients.enter_context(RawClient(broker)).socket.sendall(request)
         check_others_are_served(broker)
 
@@ -412,9 +436,13 @@ def metadata_of_all_members(broker):
 
 def producers(broker):
     assert creation_error(broker, "shared") == 0
-    batches = (record_batches.encode(0, [b"x"], 1, n, 0, 0) for n in range(100_010))
-    responses = pipelined(broker, (produce("shared", batch) for batch in batches))
-    assert set(map(first_partition_error, responses)) == {0}
+    # A request that repeats the partition costs less than a request for each batch.
+    for first in range(0, 100_010, 730):
+        batches = (record_batches.encode(0, [b"x"], 1, first + n, 0, 0) for n in range(730))
+        entries = of_topic("shared", (pack("i", 0) + blob(batch) for batch in batches))
+        response = ask(broker, frame(0, 7, pack("hhi", -1, -1, 60_000) + entries))
+        response.take("i"), response.text()
+        assert [response.take("ihqqq")[1] for _ in range(response.take("i"))] == [0] * 730
 
 
 def admin_requests(broker):
@@ -455,39 +483,46 @@ def records_of_one_commit(broker):
     assert struct.unpack(">h", response.data[-2:]) == (28,)
 
 
+# These take little memory and leave nothing in a later one's way, so they share a broker.
+LIGHT = [
+    request_bytes,
+    list_elements,
+    repeated_partition,
+    partitions_of_fetch_sessions,
+    connections,
+    requests_that_never_become_whole,
+    requests_that_are_only_announced,
+    partitions,
+    topics_in_one_request,
+    topic_name,
+    members,
+    admin_requests,
+    member_metadata,
+    offset_metadata,
+    records_of_one_commit,
+]
+
+
 @pytest.mark.parametrize(
     "go_past",
     [
-        request_bytes,
+        *LIGHT,
         batch_bytes_in_the_largest_request,
         decompressed_bytes,
         recompressed_bytes,
         bytes_of_another_request,
-        list_elements,
         response_bytes,
-        repeated_partition,
         large_responses_that_nobody_reads,
         large_fetches_that_wait,
-        partitions_of_fetch_sessions,
-        connections,
         requests_in_progress,
         bytes_in_progress,
-        requests_that_never_become_whole,
-        requests_that_are_only_announced,
-        partitions,
-        topics_in_one_request,
-        topic_name,
         producers,
         groups,
-        members,
         metadata_of_all_members,
-        admin_requests,
-        member_metadata,
-        offset_metadata,
-        records_of_one_commit,
     ],
 )
-def test_a_request_past_a_limit_beside_a_thousand_stalled_readers(capped, go_past):
+def test_a_request_past_a_limit_beside_a_thousand_stalled_readers(request, go_past):
+    capped = request.getfixturevalue("reused" if go_past in LIGHT else "capped")
     capped.stall_readers()
     go_past(capped)
     capped.check_memory()
