@@ -61,7 +61,7 @@ struct ArgumentParser {
         options.first {
             guard let alias = $0.sharedAlias, let value else { return false }
             return alias.name == name && alias.recognizes(value)
-        } ?? options.first { $0.spellings.contains(name) }
+        } ?? options.first { $0.isSpelled(name) }
     }
 
     /// The word after `index`, unless it is an option.

@@ -62,6 +62,11 @@ package struct ParameterSpec: Parameter {
 
     var spellings: [String] { [name] + aliases + hiddenAliases }
 
+    /// Whether ``spellings`` has this word; a server asks it of hundreds of settings.
+    func isSpelled(_ word: String) -> Bool {
+        name == word || aliases.contains(word) || hiddenAliases.contains(word)
+    }
+
     var count: Count? {
         if case .positional(let count) = form { count } else { nil }
     }

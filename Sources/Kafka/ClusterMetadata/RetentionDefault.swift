@@ -62,7 +62,6 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
 
     /// Whether `value` deletes nothing that `other` keeps.
     func keepsAll(with value: String, as other: String) -> Bool {
-        // Every change of the metadata compares all pairs of nodes, which nearly always agree.
         if value == other { return true }
         guard self == .cleanupPolicy else { return limit(value) >= limit(other) }
         return Set(value.split(separator: ",")).isSubset(of: other.split(separator: ","))
@@ -71,6 +70,10 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
     /// The value that keeps the most data, among those that a majority of the nodes meets or
     /// exceeds.
     func agreed(among values: [String], nodeCount: Int) -> String? {
+        // Every change of the metadata asks this, and the nodes nearly always agree.
+        if let first = values.first, values.allSatisfy({ $0 == first }) {
+            return values.count > nodeCount / 2 ? first : nil
+        }
         let reached = values.sorted().filter { value in
             values.count { keepsAll(with: $0, as: value) } > nodeCount / 2
         }

@@ -27,7 +27,7 @@ enum ServerCommands {
         "chronik-server",
         "A Kafka-compatible broker that syncs before it acknowledges.",
         parameters: [config, set, check, reference],
-        sections: [.init("Settings", ServerSettings.all.map(option), isHidden: true)],
+        sections: [.init("Settings", sections.flatMap(\.section.parameters), isHidden: true)],
         subcommands: [
             node("standalone", "Run a standalone node.", scopes: [.server]),
             node("cluster", "Run a node of a cluster."),

@@ -9,6 +9,7 @@ package struct Setting: Sendable {
     package let key: String
     /// Other keys, such as Kafka's where it differs from ours.
     package let aliases: [String]
+    package let option: String
     /// Command-line options that set it besides ``option``.
     package let otherOptions: [String]
     package let placeholder: String
@@ -77,6 +78,7 @@ package struct Setting: Sendable {
         set: @escaping @Sendable (inout ServerConfiguration, Value) -> Void
     ) {
         self.key = key
+        option = Self.option(of: key)
         self.aliases = aliases
         self.otherOptions = otherOptions
         self.help = help
@@ -97,6 +99,7 @@ package struct Setting: Sendable {
     /// `base` for one listener.
     init(_ base: Setting, for listener: String) {
         key = ListenerOverride.key(listener, base)
+        option = Self.option(of: key)
         (aliases, otherOptions) = ([], [])
         (placeholder, allowed, help) = (base.placeholder, base.allowed, base.help)
         (form, isFlag, isSecret) = (base.form, base.isFlag, base.isSecret)
@@ -120,8 +123,6 @@ package struct Setting: Sendable {
         setting.isPerListener = true
         return setting
     }
-
-    package var option: String { Self.option(of: key) }
 
     package var environmentName: String { Self.environmentName(of: key) }
 

@@ -24,6 +24,6 @@ package struct Principal: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "\(type):\(name)" }
 
     package static func == (a: Self, b: Self) -> Bool {
-        a.type.utf8.elementsEqual(b.type.utf8) && a.name.utf8.elementsEqual(b.name.utf8)
+        a.name.utf8.elementsEqual(b.name.utf8) && a.type.utf8.elementsEqual(b.type.utf8)
     }
 }

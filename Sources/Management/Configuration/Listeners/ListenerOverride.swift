@@ -78,9 +78,10 @@ extension ServerConfiguration {
 
     /// The keys whose values are not the defaults; the file that `--config-check` prints repeats
     /// every default.
-    var changedKeys: [String] {
-        (ServerSettings.all + overridingSettings).filter { $0.text(self) != $0.defaultText }
-            .map(\.key)
+    var changedKeys: [String] { changedKeys(among: ServerSettings.all + overridingSettings) }
+
+    private func changedKeys(among settings: [Setting]) -> [String] {
+        settings.filter { $0.text(self) != $0.defaultText }.map(\.key)
     }
 
     /// The keys of `group` that are set, and reach no listener whose protocol `uses` them.
@@ -90,6 +91,6 @@ extension ServerConfiguration {
         let ofListeners =
             listenerOverrides
             .filter { others.contains($0.listener) && keys.contains($0.base.key) }.map(\.key)
-        return (others.count == all.count ? changedKeys.filter(keys.contains) : []) + ofListeners
+        return (others.count == all.count ? changedKeys(among: group.settings) : []) + ofListeners
     }
 }
