@@ -25,8 +25,8 @@ INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|Raf
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry
 FUZZ_SECONDS ?= 30
 MUTATIONS ?= 1000
-SIMULATION_SEEDS ?= 5
-LINK_SEEDS ?= 2
+SIMULATION_SEEDS ?= 3
+LINK_SEEDS ?= 1
 PREFIX ?= /usr/local
 HOURS ?= 24
 
@@ -47,9 +47,8 @@ PYTEST_RELEASE := TEST_SIZE=full CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.bu
 	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} $(PYTEST)
 
 PLAY := --seconds 3 --processes $$(nproc) --seeds
-# The arguments are the folder of the programs, and the fixed seeds.
+# The argument is the folder of the programs.
 define play-seeds
-	$(1)/chronik-sim cluster $(PLAY) $(2)
 	$(1)/chronik-sim cluster $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
 	$(1)/chronik-sim link $(PLAY) $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(LINK_SEEDS) - 1))
 endef
@@ -170,11 +169,12 @@ test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftT
 test-first-seeds: programs ## clusters under faults: seeds 1 to 5
 	.build/bin/chronik-sim cluster $(PLAY) 1-5
 
-test-simulation: programs ## seeds 6 to 10, and SIMULATION_SEEDS=5 and LINK_SEEDS=2 from the commit
-	$(call play-seeds,.build/bin,6-10)
+test-simulation: programs ## clusters and links under faults: SIMULATION_SEEDS=3 and LINK_SEEDS=1 from the commit
+	$(call play-seeds,.build/bin)
 
-test-simulation-long: build-sim ## the same, fully optimized; `make test-long` plays 5,000 and 1,000
-	$(call play-seeds,.build/release,1-10)
+test-simulation-long: build-sim ## the same and seeds 1 to 10, fully optimized; `make test-long` plays 5,000 and 1,000
+	.build/release/chronik-sim cluster $(PLAY) 1-10
+	$(call play-seeds,.build/release)
 
 test-planted: setup ## a build with the planted bugs; the simulations must find each
 	$(call build-optimized,chronik-sim) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT

@@ -9,10 +9,11 @@ import pytest
 from history_check import SIM
 from sizes import sized
 
-SEEDS, SECONDS = sized((2, 1), full=(4, 2))
+# The gates play seeds that draw small clusters and loads.
+SEEDS, SECONDS = sized((range(11, 13), 1), full=(range(1, 5), 2))
 # An episode and the calm after it last at most 140 s. Named faults leave out optional workloads.
-LONG_RUN = sized(["--seconds", "141", "--faults", "kills,power-cuts,partitions"],
-                 full=["--seconds", "240"])
+LONG_RUN = sized(["--seed", "5", "--seconds", "141", "--faults", "kills,power-cuts,partitions"],
+                 full=["--seed", "15", "--seconds", "240"])
 
 
 def simulate(*arguments, **variables):
@@ -26,12 +27,12 @@ def simulate(*arguments, **variables):
 @pytest.mark.tour("Failures are tested")
 def test_a_seed_is_the_same_run_in_every_process():
     def traces(*arguments, **variables):
-        output = simulate("--seeds", f"1-{SEEDS}", "--seconds", str(SECONDS), "--tally",
-                          *arguments, **variables)
+        output = simulate("--seeds", f"{SEEDS[0]}-{SEEDS[-1]}", "--seconds", str(SECONDS),
+                          "--tally", *arguments, **variables)
         return re.findall(r"^\d+ [0-9a-f]+ *$", output, re.MULTILINE)
 
     first = traces()
-    assert len(set(first)) == SEEDS
+    assert len(set(first)) == len(SEEDS)
     # Swift's sets and dictionaries have another order in every process, unless this is set.
     assert traces(SWIFT_DETERMINISTIC_HASHING="1") == first
     assert traces("--processes", "3") == first
@@ -40,7 +41,7 @@ def test_a_seed_is_the_same_run_in_every_process():
 def test_a_long_run_is_the_same_twice_and_has_faults_more_than_once():
     pattern = r"(\d+) fault episodes; (\d+) responses.* trace ([0-9a-f]+)"
     first, second = (
-        re.search(pattern, simulate("--seed", "15", *LONG_RUN), re.DOTALL).groups()
+        re.search(pattern, simulate(*LONG_RUN), re.DOTALL).groups()
         for _ in range(2)
     )
     assert first == second

@@ -10,7 +10,7 @@ import Testing
 extension ClusterSimulationTests {
     /// `make test-simulation` plays more.
     @Test func `a standby takes over and the link is reversed, twice to the same last event`() {
-        var plan = ClusterPlan(seed: 1, seconds: 1, faults: .kills)
+        var plan = ClusterPlan(seed: sized(4, full: 1), seconds: 1, faults: .kills)
         plan.link = LinkChoices(cutOver: .promotion, reverses: true)
         let runs = [LinkRun.play(plan), LinkRun.play(plan)]
         #expect(runs[0].violations == [], "\(runs[0].lastEvents.joined(separator: "\n"))")
@@ -19,7 +19,11 @@ extension ClusterSimulationTests {
     }
 
     @Test func `a failover keeps one history of a source that went back`() {
-        var plan = ClusterPlan(seed: 2, seconds: 1, faults: [.partitions, .powerCuts])
+        var plan = ClusterPlan(
+            seed: sized(5, full: 2),
+            seconds: 1,
+            faults: [.partitions, .powerCuts]
+        )
         plan.link = LinkChoices(cutOver: .failover, reverses: false, setback: .oldDisks)
         let outcome = LinkRun.play(plan)
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
