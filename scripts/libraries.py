@@ -34,9 +34,14 @@ def needed_by(files: Iterable[Path]) -> set[Path]:
 
 def packages_of(libraries: Iterable[Path]) -> set[str]:
     # dpkg knows a file below either /lib or /usr/lib.
-    patterns = {"*" + str(library.resolve()).removeprefix("/usr") for library in libraries}
-    lines = output("dpkg-query", "--search", *patterns).splitlines()
-    return {line.split(": ")[0] for line in lines if not line.startswith("diversion ")}
+    wanted = {str(library.resolve()).removeprefix("/usr") for library in libraries}
+    # Each pattern costs a pass over all installed files, so there is only one.
+    lines = output("dpkg-query", "--search", "*.so*").splitlines()
+    pairs = (line.split(": ", 1) for line in lines if "diversion " not in line)
+    owners = {file.removeprefix("/usr"): package for package, file in pairs}
+    if unknown := wanted - owners.keys():
+        sys.exit(f"no installed package has {', '.join(sorted(unknown))}")
+    return {owners[file] for file in wanted}
 
 
 def copy_licences(packages: Iterable[str], folder: Path) -> None:
