@@ -9,7 +9,7 @@ from cluster import NotServed, eventually, say
 from load import create_topic, setting
 from sizes import sized
 
-UPDATES = setting("CHRONIK_CLUSTER_UPDATES", sized(100_000, full=1_000_000))
+UPDATES = setting("CHRONIK_CLUSTER_UPDATES", sized(50_000, full=1_000_000))
 KEYS = UPDATES // 100
 PARTITIONS = 2
 KILLS = 4

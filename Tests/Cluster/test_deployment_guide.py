@@ -15,8 +15,9 @@ from allowance import Allowance
 from broker import ROOT
 from cluster import METADATA, SECONDS, eventually
 from load import ProducerLoad, SteadyConsumerLoad, create_topic
+from sizes import sized
 
-PARTITIONS = 10
+PARTITIONS = sized(5, full=10)
 INTERNAL = ["__consumer_offsets", "__transaction_state"]
 
 

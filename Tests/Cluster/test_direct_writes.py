@@ -69,7 +69,7 @@ class Writer(threading.Thread):
             except (OSError, Closed):
                 pass
             # A pause between attempts, while the partition has no leader.
-            time.sleep(0.005)
+            time.sleep(0.025)
 
     def write_to(self, connection):
         while len(self.acknowledged) < self.goal:

@@ -4,16 +4,19 @@ import pytest
 
 from cluster import eventually
 from load import ProducerLoad, create_topic
+from sizes import sized
 
-SMALL = 48 << 20
+# The disk, the WAL and the segments keep their proportions.
+UNIT = sized(1 << 19, full=1 << 20)
+SMALL = 48 * UNIT
 
 
 @pytest.fixture
 def cramped(cluster_factory, needs_namespace):
     """Three nodes; the disk of the first has little room."""
     cluster = cluster_factory(options=[
-        "--set", "wal.total.bytes=8MiB", "--set", "wal.file.bytes=1MiB",
-        "--set", "log.segment.bytes=4MiB",
+        "--set", f"wal.total.bytes={8 * UNIT}", "--set", f"wal.file.bytes={UNIT}",
+        "--set", f"log.segment.bytes={4 * UNIT}",
     ])
     node = cluster.node(1)
     node.data_dir.mkdir(parents=True)

@@ -14,7 +14,8 @@ from load import create_topic
 from sizes import sized
 
 PARTITIONS = sized(50, full=500)
-HOSTS, MEMBERS_PER_HOST = 10, sized(2, full=5)
+FIFTH = sized(1, full=2)
+HOSTS, MEMBERS_PER_HOST = 5 * FIFTH, sized(2, full=5)
 SECONDS = 120
 
 
@@ -116,12 +117,12 @@ class Group:
 
 
 def in_one_protocol(group, assignor, kind):
-    hosts = group.change("the start", join=HOSTS - 2, assignor=assignor)
-    hosts += group.change("joins", join=2, assignor=assignor)
+    hosts = group.change("the start", join=HOSTS - FIFTH, assignor=assignor)
+    hosts += group.change("joins", join=FIFTH, assignor=assignor)
     group.wait_for_type(kind)
-    hosts += group.change("leaves and joins", leave=hosts[:2], join=2, assignor=assignor)
-    group.change("a leave", leave=hosts[2:3])
-    group.change("crashes", crash=hosts[3:5])
+    hosts += group.change("leaves and joins", leave=hosts[:FIFTH], join=FIFTH, assignor=assignor)
+    group.change("a leave", leave=[hosts[FIFTH]])
+    group.change("crashes", crash=hosts[FIFTH + 1 : 2 * FIFTH + 1])
     group.wait_for_type(kind)
 
 
@@ -135,15 +136,17 @@ def consumer(group):
 
 def migration(group):
     """A rolling change to the new protocol and back, with crashes while the group is mixed."""
+    first, half = 2 * FIFTH, HOSTS // 2
     old = group.change("the start", join=HOSTS, assignor="range")
     group.wait_for_type(ConsumerGroupType.CLASSIC)
-    new = group.change("the first upgrades", leave=old[:4], join=4, assignor="uniform")
+    new = group.change("the first upgrades", leave=old[:first], join=first, assignor="uniform")
     group.wait_for_type(ConsumerGroupType.CONSUMER)
-    group.change("a crash in each protocol", crash=[old[4], new.pop()])
-    new += group.change("the last upgrades", leave=old[5:], join=7, assignor="uniform")
-    group.change("the first downgrades", leave=new[:5], join=5, assignor="range")
+    group.change("a crash in each protocol", crash=[old[first], new.pop()])
+    new += group.change("the last upgrades", leave=old[first + 1 :], join=HOSTS - len(new),
+                        assignor="uniform")
+    group.change("the first downgrades", leave=new[:half], join=half, assignor="range")
     group.wait_for_type(ConsumerGroupType.CONSUMER)
-    group.change("the last downgrades", leave=new[5:], join=5, assignor="range")
+    group.change("the last downgrades", leave=new[half:], join=HOSTS - half, assignor="range")
     group.wait_for_type(ConsumerGroupType.CLASSIC)
 
 

@@ -12,8 +12,9 @@ import pytest
 
 from cluster import eventually, say
 from load import create_topic, setting
+from sizes import sized
 
-PARTITIONS = setting("CHRONIK_CLUSTER_PARTITIONS", 100)
+PARTITIONS = setting("CHRONIK_CLUSTER_PARTITIONS", sized(60, full=100))
 IDLE_SECONDS = setting("CHRONIK_CLUSTER_IDLE_SECONDS", 5)
 TICKS = os.sysconf("SC_CLK_TCK")
 

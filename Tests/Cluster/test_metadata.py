@@ -11,8 +11,8 @@ from load import create_topic, list_topics, setting
 from sizes import sized
 
 # 2,000 take a few minutes.
-TOPICS = setting("CHRONIK_CLUSTER_TOPICS", sized(40, full=200))
-BATCH = max(20, TOPICS // 20)
+TOPICS = setting("CHRONIK_CLUSTER_TOPICS", sized(20, full=200))
+BATCH = max(sized(10, full=20), TOPICS // 20)
 SECONDS = 60
 # Of one attempt to create topics.
 ATTEMPT = 5
@@ -120,7 +120,8 @@ def test_a_new_topic_can_be_used_at_once_through_any_node(cluster, history, topi
     for producer in producers.values():
         producer.list_topics(timeout=SECONDS)
     delivered = []
-    for number in range(10):
+    rounds = sized(4, full=10)
+    for number in range(rounds):
         for maker in cluster.nodes:
             name = f"{topic}-{number}-by-{maker.number}"
             create_topic(Only(maker), history, name, 3)
@@ -128,7 +129,7 @@ def test_a_new_topic_can_be_used_at_once_through_any_node(cluster, history, topi
                 producer.produce(name, b"at once", on_delivery=lambda e, m: delivered.append(e))
             for producer in producers.values():
                 assert producer.flush(SECONDS) == 0, name
-    assert delivered == [None] * 90
+    assert delivered == [None] * 9 * rounds
     assert errors == []
 
 

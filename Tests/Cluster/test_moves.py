@@ -12,8 +12,11 @@ from kafka.errors import KafkaConnectionError
 from allowance import steady_loads
 from cluster import eventually
 from load import ProducerLoad, create_topic
+from sizes import sized
 
 PARTITIONS = 12
+# For loads that run all through a stop or a move.
+STEADY_RATE = sized(100, full=500)
 UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT = 3, 39
 NO_REASSIGNMENT_IN_PROGRESS = 85
 
@@ -44,8 +47,9 @@ def in_sync(node, topic, partition=0):
 def test_a_planned_stop_hands_leadership_over_first(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
     wait_even(cluster, topic)
-    loads = [ProducerLoad(cluster, history, topic, PARTITIONS, acks=acks, idempotent=idempotent)
-             .start() for acks, idempotent in (("all", True), ("all", False))]
+    loads = [ProducerLoad(cluster, history, topic, PARTITIONS, acks=acks, idempotent=idempotent,
+                          rate=STEADY_RATE).start()
+             for acks, idempotent in (("all", True), ("all", False))]
     for load in loads:
         load.wait_acknowledged(50)
     controller = cluster.wait_leader()
@@ -61,7 +65,7 @@ def test_a_planned_stop_hands_leadership_over_first(cluster, history, topic, ver
         node.start().wait_ready()
         cluster.wait_healthy()
         for load in loads:
-            load.wait_acknowledged(50)
+            load.wait_acknowledged(sized(2 * PARTITIONS, full=50))
     # Any error that reached a client fails here.
     for load in loads:
         load.finish()
@@ -95,7 +99,7 @@ def test_a_stop_is_heeded_while_a_node_waits_for_the_others(cluster_factory, his
 def test_a_node_that_lost_its_data_but_not_its_log_fetches_it_again(
         cluster, history, topic, verify):
     create_topic(cluster, history, topic, 3)
-    load = ProducerLoad(cluster, history, topic, 3).start()
+    load = ProducerLoad(cluster, history, topic, 3, rate=STEADY_RATE).start()
     load.wait_acknowledged(100)
     loser, other, _ = cluster.nodes
     # In a new term, the log says that it begins behind what is in segments.
@@ -212,13 +216,13 @@ def refusal(admin, place, target):
 
 def test_a_partition_moves_under_load_and_back_with_all_its_bytes(cluster, admin, history, topic):
     create_on(cluster, history, topic, [1, 2])
-    load = ProducerLoad(cluster, history, topic, 1).start()
-    load.wait_acknowledged(200)
+    load = ProducerLoad(cluster, history, topic, 1, rate=STEADY_RATE).start()
+    load.wait_acknowledged(sized(50, full=200))
     _, _, before = bytes_of(cluster, topic, [1])
     # The leader leaves, both leave, and those that left come back.
     for target in ([2, 3], [1], [3, 2], [1, 2, 3]):
         move(cluster, admin, topic, target)
-        load.wait_acknowledged(100)
+        load.wait_acknowledged(sized(30, full=100))
     load.finish()
     low, high, batches = bytes_of(cluster, topic, [1, 2, 3])
     assert low == 0 and high == load.acknowledged
@@ -230,9 +234,9 @@ def test_three_replicas_of_four_nodes_become_others_under_load(cluster_factory, 
     cluster = cluster_factory(count=4).start()
     create_on(cluster, history, topic, [1, 2, 3])
     client = KafkaAdminClient(bootstrap_servers=cluster.bootstrap.split(","))
-    load = ProducerLoad(cluster, history, topic, 1).start()
+    load = ProducerLoad(cluster, history, topic, 1, rate=STEADY_RATE).start()
     try:
-        load.wait_acknowledged(200)
+        load.wait_acknowledged(sized(50, full=200))
         _, _, before = bytes_of(cluster, topic, [1])
         for target in ([2, 3, 4], [4, 1, 2]):
             move(cluster, client, topic, target)

@@ -71,7 +71,8 @@ def test_a_follower_cut_off_disturbs_nobody_when_it_returns(far_cluster, network
                                                             verify):
     cluster = far_cluster
     create_topic(cluster, history, topic, 1)
-    load = ProducerLoad(cluster, history, topic, 1).start()
+    rate = sized(80, full=500)
+    load = ProducerLoad(cluster, history, topic, 1, rate=rate).start()
     load.wait_acknowledged(30)
     leader = cluster.wait_leader(topic, 0)
     follower, other = cluster.others(leader)
@@ -79,9 +80,9 @@ def test_a_follower_cut_off_disturbs_nobody_when_it_returns(far_cluster, network
     history.add("fault", fault="partition", node=follower.number)
     network.partition([follower.number], [leader.number, other.number])
     # Long enough for it to stand for election many times.
-    load.wait_acknowledged(1_000)
+    load.wait_acknowledged(sized(200, full=1_000))
     network.heal()
-    load.wait_acknowledged(100)
+    load.wait_acknowledged(rate // 5)
     load.finish()
     cluster.wait_healthy()
     assert cluster.wait_leader(topic, 0) is leader

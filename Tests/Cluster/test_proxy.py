@@ -50,7 +50,8 @@ def test_a_producer_needs_one_node_of_three(door, history, topic, verify, acks):
     first_epochs = epochs(door, topic)
     load = start_load(door, history, topic, acks=acks, idempotent=acks == "all",
                       sizes=(0, 100, 10_000, 900_000), rate=200, ahead=4)
-    load.wait_acknowledged(sized(24, full=200))
+    # Twelve records bring each partition every size that it can get.
+    load.wait_acknowledged(sized(12, full=200))
     total = load.finish()
     assert door.node(1).metric(PASSED) > 0
     assert door.node(2).metric(PASSED) == door.node(3).metric(PASSED) == 0
@@ -68,18 +69,19 @@ def test_a_producer_needs_one_node_of_three(door, history, topic, verify, acks):
 
 def test_an_idempotent_producer_behind_one_node_outlives_the_others(door, history, topic, verify):
     create_spread_topic(door, history, topic)
-    load = start_load(door, history, topic)
-    load.wait_acknowledged(200)
+    step = sized(30, full=100)
+    load = start_load(door, history, topic, rate=5 * step)
+    load.wait_acknowledged(2 * step)
     for node in door.others(door.node(1)):
         options = node.extra
         node.kill()
-        load.wait_acknowledged(300)
+        load.wait_acknowledged(3 * step)
         node.start(*options).wait_ready()
-        load.wait_acknowledged(100)
+        load.wait_acknowledged(step)
         node.pause()
-        load.wait_acknowledged(300)
+        load.wait_acknowledged(3 * step)
         node.resume()
-        load.wait_acknowledged(100)
+        load.wait_acknowledged(step)
     total = load.finish()
     assert sum(door.wait_equal(topic, PARTITIONS)) == total
     verify(door, topic, PARTITIONS)

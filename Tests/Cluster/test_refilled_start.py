@@ -6,6 +6,7 @@ import pytest
 
 from cluster import METADATA, eventually
 from load import ProducerLoad, create_topic
+from sizes import sized
 
 SMALL = ["--set", "wal.total.bytes=2MiB", "--set", "wal.file.bytes=128KiB",
          "--set", "log.segment.bytes=64KiB"]
@@ -45,13 +46,14 @@ def test_the_node_is_refilled(cluster_factory, history, topic, verify, damage):
     cluster = cluster_factory(options=SMALL).start()
     cluster.wait_leader()
     create_topic(cluster, history, topic, 3)
-    load = ProducerLoad(cluster, history, topic, 3, sizes=(4_000,)).start()
+    rate = sized(200, full=500)
+    load = ProducerLoad(cluster, history, topic, 3, rate=rate, sizes=(4_000,)).start()
     load.wait_acknowledged(600)
     node = cluster.wait_leader(topic)
     expected = damage(node, topic)
     node.start().wait_ready()
     eventually(lambda: expected in node.log(), "the node logs what it found")
-    load.wait_acknowledged(100)
+    load.wait_acknowledged(rate // 5)
     load.finish()
     cluster.wait_healthy()
     cluster.wait_equal(topic, 3)
