@@ -1,10 +1,26 @@
-"""Authorities and the certificates they issue, made by the `openssl` program."""
+"""Authorities and the certificates they issue."""
 
+import datetime
+import ipaddress
 import itertools
 import pathlib
 import subprocess
 from typing import NamedTuple
 
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
+
+USAGES = {
+    "serverAuth": ExtendedKeyUsageOID.SERVER_AUTH,
+    "clientAuth": ExtendedKeyUsageOID.CLIENT_AUTH,
+}
+SIGNS_CERTIFICATES = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
+# As `openssl req` names them.
 CURVE = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256")
 RSA = ("-newkey", "rsa:2048")
 
@@ -20,6 +36,28 @@ def openssl(*arguments: object) -> None:
     subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True)
 
 
+def new_key(path: str, key_type: tuple[str, ...] = CURVE) -> Key:
+    key: Key = (
+        ec.generate_private_key(ec.SECP256R1())
+        if key_type == CURVE
+        else rsa.generate_private_key(65537, int(key_type[-1].removeprefix("rsa:")))
+    )
+    file = pathlib.Path(path)
+    file.touch(0o600)
+    file.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    return key
+
+
+def name_of(subject: str) -> x509.Name:
+    parts = subject.replace(",", "\\,").split("/")[1:]
+    return x509.Name.from_rfc4514_string(",".join(reversed(parts)))
+
+
+def host_of(text: str) -> x509.GeneralName:
+    kind, _, host = text.partition(":")
+    return x509.IPAddress(ipaddress.ip_address(host)) if kind == "IP" else x509.DNSName(host)
+
+
 class Authority:
     """A root, or with `parent` an intermediate. `certificate` is the path of what trusts it."""
 
@@ -31,14 +69,27 @@ class Authority:
         self.numbers = itertools.count(1)
         self.certificate = str(self.folder / "ca.pem")
         self.key = str(self.folder / "ca.key")
-        signer = ("-CA", parent.certificate, "-CAkey", parent.key) if parent else ()
-        openssl(
-            *("req", "-x509", *CURVE, "-noenc", "-days", 90, "-subj", f"/CN={name}", *signer),
-            *("-addext", "keyUsage=keyCertSign", "-keyout", self.key, "-out", self.certificate),
+        self.subject, self.private_key = name_of(f"/CN={name}"), new_key(self.key)
+        constraints = x509.BasicConstraints(ca=True, path_length=None)
+        text = (parent or self).sign(
+            self.subject, self.private_key, 90, constraints, SIGNS_CERTIFICATES
         )
-        self.chain: str = (
-            pathlib.Path(self.certificate).read_text() + parent.chain if parent else ""
+        pathlib.Path(self.certificate).write_text(text)
+        self.chain: str = text + parent.chain if parent else ""
+
+    def sign(self, subject: x509.Name, key: Key, days: int, *extensions: x509.ExtensionType) -> str:
+        now = datetime.datetime.now(datetime.UTC)
+        end = now + datetime.timedelta(days)
+        builder = x509.CertificateBuilder(
+            self.subject, subject, key.public_key(), x509.random_serial_number(), min(now, end), end
         )
+        for one in (
+            x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(self.private_key.public_key()),
+            *extensions,
+        ):
+            builder = builder.add_extension(one, critical=isinstance(one, x509.BasicConstraints))
+        return builder.sign(self.private_key, hashes.SHA256()).public_bytes(Encoding.PEM).decode()
 
     def server(self, hosts: str = "IP:127.0.0.1,DNS:localhost") -> Identity:
         """For a listener or a node."""
@@ -60,18 +111,22 @@ class Authority:
     ) -> Identity:
         """With `days` below 0 it has expired."""
         number = next(self.numbers)
-        key, request, certificate, extensions = (
-            self.folder / f"{number}.{kind}" for kind in ("key", "csr", "pem", "ext")
+        key, certificate = str(self.folder / f"{number}.key"), self.folder / f"{number}.pem"
+        extensions: list[x509.ExtensionType] = [
+            x509.ExtendedKeyUsage([USAGES[one] for one in usage.split(",")])
+        ]
+        if hosts:
+            extensions.append(x509.SubjectAlternativeName(map(host_of, hosts.split(","))))
+        certificate.write_text(
+            self.sign(name_of(subject), new_key(key, key_type), days, *extensions)
         )
-        names = f"subjectAltName={hosts}\n" if hosts else ""
-        extensions.write_text(f"extendedKeyUsage={usage}\n{names}")
-        openssl(
-            *("req", *key_type, "-noenc", "-utf8", "-subj", subject),
-            *("-keyout", key, "-out", request),
-        )
-        openssl(
-            *("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key),
-            *(f"-{digest}", "-days", days, "-extfile", extensions, "-out", certificate),
-        )
+        if digest != "sha256":
+            # The library refuses to sign with SHA-1.
+            request, keep = self.folder / f"{number}.csr", ("-copy_extensions", "copy")
+            openssl("x509", "-x509toreq", "-in", certificate, "-key", key, *keep, "-out", request)
+            openssl(
+                *("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key),
+                *(f"-{digest}", "-days", days, *keep, "-out", certificate),
+            )
         certificate.write_text(certificate.read_text() + self.chain)
-        return Identity(str(certificate), str(key))
+        return Identity(str(certificate), key)

@@ -7,6 +7,7 @@ import grpc
 import pytest
 
 from load import ProducerLoad, create_topic
+from sizes import sized
 from test_tls import Authority
 from test_tls import options as tls_options
 
@@ -69,7 +70,7 @@ def test_a_running_cluster_gets_a_secret_and_then_another(
     for node in second, third:
         node.start(*secret_options(node, OLD, required=False))
     create_topic(cluster.wait_ready(), history, topic, 1)
-    load = ProducerLoad(cluster, history, topic, 1).start()
+    load = ProducerLoad(cluster, history, topic, 1, rate=sized(50, full=500)).start()
     for node, secrets in (first, [OLD]), (second, [OLD, NEW]), (third, [NEW, OLD]), (first, [NEW]):
         assert node.terminate() == 0
         node.start(*secret_options(node, *secrets)).wait_ready()

@@ -8,6 +8,7 @@ import tarfile
 import confluent_kafka
 import pytest
 from confluent_kafka import KafkaError
+from confluent_kafka.admin import ConfigResource
 
 from certificates import Authority
 from cluster import SECONDS
@@ -16,10 +17,13 @@ from delivery import delivery_error
 from oidc_provider import SigningKey
 from secured import ADMIN, MECHANISMS, SecuredCluster
 from secured_clients import CLIENTS
+from sizes import sized
 
 pytestmark = pytest.mark.xdist_group("secured")
 
 USER = "alice"
+# Longer than a TLS record, and than any frame before authentication.
+LONG = sized(40_000, full=600_000)
 WAYS = [("PLAINTEXT", None), ("SSL", None)]
 WAYS += [(protocol, one) for protocol in ("SASL_PLAINTEXT", "SASL_SSL") for one in MECHANISMS]
 # Debian's kcat cannot send a signed token.
@@ -37,6 +41,8 @@ def secured(tmp_path_factory):
     cluster = SecuredCluster(tmp_path_factory.mktemp("secured"))
     try:
         cluster.start()
+        [settings] = cluster.admin.describe_configs([ConfigResource("broker", "1")]).values()
+        assert int(settings.result(SECONDS)["sasl.server.max.receive.size"].value) < LONG
         cluster.create_user(USER)
         cluster.allow(USER, f"{USER}-")
         cluster.allow("ANONYMOUS", "public-")
@@ -55,8 +61,7 @@ def secured(tmp_path_factory):
 def test_a_client_produces_transacts_and_consumes_in_a_group(secured, name, protocol, mechanism):
     client = CLIENTS[name](secured.login(protocol, mechanism, USER))
     topic = topic_of(name, protocol, mechanism)
-    # One value is longer than a TLS record, and than any frame before authentication.
-    plain = [b"plain-%d" % n for n in range(10)] + [b"x" * 600_000]
+    plain = [b"plain-%d" % n for n in range(10)] + [b"x" * LONG]
     committed = [b"committed-%d" % n for n in range(10)]
     client.produce(topic, plain)
     client.transact(topic, committed)

@@ -1,15 +1,16 @@
 """Nodes that prove to each other who they are, by certificates."""
 
 import os
+import pathlib
 import shutil
 import socket
 import ssl
-import subprocess
 import threading
 
 import grpc
 import pytest
 
+import certificates
 from allowance import Allowance
 from cluster import eventually
 from load import ProducerLoad, create_topic
@@ -19,7 +20,9 @@ from sizes import sized
 pytestmark = pytest.mark.parametrize("transport", ["framed", "grpc"], indirect=True)
 
 NAME = "tls-cluster"
-RATE = sized(100, full=500)
+RATE = sized(50, full=500)
+# More records than a load has under way, so that each partition takes a new one.
+STEP = 12
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 SETTINGS_FRAME = 4
 # By transport, what can be spoken on the Raft port: the protocols named in the hello, and what is
@@ -35,31 +38,18 @@ def query(channel, node=0, seconds=30):
     return call(bytes([10, len(header)]) + header, timeout=seconds)
 
 
-def openssl(*arguments):
-    subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True)
-
-
 class Authority:
     """Signs for nodes."""
 
     def __init__(self, directory, name):
-        directory.mkdir()
-        self.directory = directory
-        self.key, self.certificate = directory / "ca.key", directory / "ca.pem"
-        openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1",
-                "-nodes", "-days", "2", "-subj", f"/CN={name}",
-                "-keyout", self.key, "-out", self.certificate)
+        self.issuer = certificates.Authority(directory, name)
+        self.certificate = pathlib.Path(self.issuer.certificate)
 
     def sign(self, name, host):
-        """A new key, and the certificate of that host."""
-        key, request, certificate, names = (
-            self.directory / f"{name}.{kind}" for kind in ("key", "csr", "pem", "ext"))
-        names.write_text(f"subjectAltName=IP:{host}\nextendedKeyUsage=serverAuth,clientAuth\n")
-        openssl("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-                "-subj", f"/CN={name}", "-keyout", key, "-out", request)
-        openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key,
-                "-CAcreateserial", "-days", "2", "-extfile", names, "-out", certificate)
-        return certificate, key
+        """The certificate of that host, and its new key."""
+        made = self.issuer.issue(f"/CN={name}", usage="serverAuth,clientAuth", hosts=f"IP:{host}",
+                                 days=2)
+        return [pathlib.Path(path) for path in made]
 
     def install(self, node, host=None):
         """Gives a node, running or not, files that this authority made."""
@@ -141,13 +131,13 @@ def test_a_cluster_speaks_tls_between_its_nodes(secured, authority, history, top
     cluster = secured
     create_topic(cluster, history, topic, 3)
     load = ProducerLoad(cluster, history, topic, 3, rate=RATE).start()
-    load.wait_acknowledged(sized(30, full=100))
+    load.wait_acknowledged(sized(STEP, full=100))
     # One after the other gets a new certificate, and the rest go on with theirs.
     for node in cluster.nodes:
         authority.install(node)
         node.terminate()
         node.start(*options(node)).wait_ready()
-        load.wait_acknowledged(20)
+        load.wait_acknowledged(sized(STEP, full=20))
     load.finish()
     cluster.wait_healthy()
     verify(cluster, topic, 3)
@@ -218,7 +208,7 @@ def test_a_node_ends_cleanly_amid_handshakes(secured, authority, transport):
     for thread in callers:
         thread.start()
     try:
-        for _ in range(sized(2, full=6)):
+        for _ in range(sized(1, full=6)):
             # Once it is ready, and once before it is.
             assert third.terminate() == 0
             third.start(*options(third))
@@ -236,7 +226,7 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
     cluster = secured
     create_topic(cluster, history, topic, 3)
     load = ProducerLoad(cluster, history, topic, 3, rate=RATE).start()
-    load.wait_acknowledged(30)
+    load.wait_acknowledged(sized(STEP, full=30))
     old = [(authority.caller(protocols), greeting) for protocols, greeting in SPOKEN[transport]]
     for node in cluster.nodes:
         for caller, greeting in old:
@@ -253,12 +243,12 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
             assert certificate.split() == (node.directory / "tls/cert.pem").read_text().split()
             assert answer[3] == SETTINGS_FRAME if greeting is PREFACE else not answer
     # Connections that were open go on; a node that comes back makes new ones, with the new files.
-    load.wait_acknowledged(30)
+    load.wait_acknowledged(sized(STEP, full=30))
     node = cluster.wait_leader(topic, 0)
     node.kill()
     node.start(*options(node)).wait_ready()
     cluster.wait_healthy()
-    load.wait_acknowledged(30)
+    load.wait_acknowledged(sized(STEP, full=30))
     # Files that cannot be used change nothing for frames; gRPC lets nobody new in meanwhile.
     (node.directory / "tls/cert.pem").write_text("no certificate")
     for caller, greeting in new:
@@ -266,11 +256,11 @@ def test_changed_certificates_are_used_without_a_restart(secured, authority, tra
             eventually(lambda: refused(node, caller), "gRPC has nothing to show")
         else:
             exchange(node, caller, greeting)
-    load.wait_acknowledged(30)
+    load.wait_acknowledged(sized(STEP, full=30))
     successor.install(node)
     for caller, greeting in new:
         eventually(lambda: exchange(node, caller, greeting), "it is mended")
-    load.wait_acknowledged(30)
+    load.wait_acknowledged(sized(STEP, full=30))
     load.finish()
     verify(cluster, topic, 3)
 
@@ -311,8 +301,8 @@ def test_calls_from_outside_need_a_certificate(secured, authority, transport, tm
 def test_nodes_use_the_key_stores_of_kafkas_listener(cluster_factory, transport, authority):
     def store(node):
         certificate, key = authority.sign(f"node{node.number}", host_of(node))
-        openssl("pkcs12", "-export", "-in", certificate, "-inkey", key, "-passout", "pass:secret",
-                "-out", node.directory / "keys.p12")
+        certificates.openssl("pkcs12", "-export", "-in", certificate, "-inkey", key,
+                             "-passout", "pass:secret", "-out", node.directory / "keys.p12")
         return certificate.read_text()
 
     cluster = cluster_factory(transport=transport)
