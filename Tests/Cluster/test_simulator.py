@@ -9,8 +9,7 @@ import pytest
 from history_check import SIM
 from sizes import sized
 
-# The gates play seeds that draw small clusters and loads.
-SEEDS, SECONDS = sized((range(11, 13), 1), full=(range(1, 5), 2))
+SEEDS, SECONDS = sized((2, 1), full=(4, 2))
 # An episode and the calm after it last at most 140 s. Named faults leave out optional workloads.
 LONG_RUN = sized(["--seed", "5", "--seconds", "141", "--faults", "kills,power-cuts,partitions"],
                  full=["--seed", "15", "--seconds", "240"])
@@ -27,12 +26,12 @@ def simulate(*arguments, **variables):
 @pytest.mark.tour("Failures are tested")
 def test_a_seed_is_the_same_run_in_every_process():
     def traces(*arguments, **variables):
-        output = simulate("--seeds", f"{SEEDS[0]}-{SEEDS[-1]}", "--seconds", str(SECONDS),
-                          "--tally", *arguments, **variables)
+        output = simulate("--seeds", f"1-{SEEDS}", "--seconds", str(SECONDS), "--tally",
+                          *arguments, **variables)
         return re.findall(r"^\d+ [0-9a-f]+ *$", output, re.MULTILINE)
 
     first = traces()
-    assert len(set(first)) == len(SEEDS)
+    assert len(set(first)) == SEEDS
     # Swift's sets and dictionaries have another order in every process, unless this is set.
     assert traces(SWIFT_DETERMINISTIC_HASHING="1") == first
     assert traces("--processes", "3") == first

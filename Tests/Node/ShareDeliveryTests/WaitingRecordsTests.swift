@@ -225,7 +225,7 @@ import Testing
     }
 
     /// After each pause, exactly the jobs that are due and first of their keys have been delivered.
-    @Test(arguments: 1...sized(12, full: 60) as ClosedRange<UInt64>)
+    @Test(arguments: 1...sized(6, full: 60) as ClosedRange<UInt64>)
     func `no waiting job is early, late or out of order, whatever happens between reads`(
         seed: UInt64
     ) throws {

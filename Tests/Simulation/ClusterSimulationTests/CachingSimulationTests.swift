@@ -9,7 +9,7 @@ import Testing
 extension ClusterSimulationTests {
     @Test(arguments: [(crashed: 1, records: false), (crashed: 3, records: true)])
     func `cached topics record a loss only if a majority crashes`(crashed: Int, records: Bool) {
-        var plan = ClusterPlan(seed: 1, seconds: 2, faults: [])
+        var plan = ClusterPlan(seed: firstSeed, seconds: 2, faults: [])
         plan.hasWriteCaching = true
         var hasLosses = false
         let outcome = ClusterRun.play(plan) { world, _ in

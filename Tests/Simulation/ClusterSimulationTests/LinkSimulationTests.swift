@@ -31,7 +31,7 @@ extension ClusterSimulationTests {
     }
 
     @Test func `a write to a topic that the operator has not promoted is found`() {
-        var plan = ClusterPlan(seed: 3, seconds: sized(2, full: 3), faults: [])
+        var plan = ClusterPlan(seed: sized(5, full: 3), seconds: sized(2, full: 3), faults: [])
         plan.link = LinkChoices(cutOver: .failover, setback: .never)
         let outcome = LinkRun.play(plan) { source, target in
             let other = LinkOperator(on: target, from: source)
@@ -41,7 +41,7 @@ extension ClusterSimulationTests {
     }
 
     @Test func `a change of the source during a promotion is found`() {
-        var plan = ClusterPlan(seed: 3, seconds: 1, faults: [])
+        var plan = ClusterPlan(seed: sized(5, full: 3), seconds: 1, faults: [])
         plan.link = LinkChoices(cutOver: .promotion, setback: .never)
         let outcome = LinkRun.play(plan) { source, target in
             let (link, admin) = (LinkOperator(on: target, from: source), Operator(in: source.world))

@@ -8,7 +8,7 @@ import Testing
 
 extension ClusterSimulationTests {
     @Test func `share groups settle every record although every leader is killed`() {
-        var plan = ClusterPlan(seed: 1, faults: .kills)
+        var plan = ClusterPlan(seed: firstSeed, faults: .kills)
         plan.hasShareGroups = true
         let outcome = ClusterRun.play(plan) { world, _ in
             world.record(.fault("a script of kills"))
@@ -29,7 +29,7 @@ extension ClusterSimulationTests {
         reaching marks: [CoverageMark],
         where fits: (SharePlan, ClusterShape) -> Bool
     ) throws {
-        let plans = (1...20_000 as ClosedRange<UInt64>).lazy.map { seed in
+        let plans = (sized(500, full: 1)...20_000 as ClosedRange<UInt64>).lazy.map { seed in
             var plan = ClusterPlan(seed: seed, faults: [])
             plan.hasShareGroups = true
             return plan

@@ -12,7 +12,7 @@ extension ClusterSimulationTests {
     private func seed(_ faults: ClusterFaults, where fits: (ClusterWorld) -> Bool) throws -> UInt64
     {
         try #require(
-            (1...200).first {
+            (firstSeed...200).first {
                 fits(ClusterWorld(ClusterPlan(seed: $0, faults: faults), narrate: nil))
             }
         )

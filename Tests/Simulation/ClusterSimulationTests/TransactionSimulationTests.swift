@@ -11,7 +11,7 @@ extension ClusterSimulationTests {
     func `with short timeouts, tiny fetches and restarts every committed record is read`(
         version: TransactionPlan.Version
     ) {
-        var plan = ClusterPlan(seed: 21, faults: [.kills, .restarts])
+        var plan = ClusterPlan(seed: sized(5, full: 21), faults: [.kills, .restarts])
         plan.transactions = TransactionPlan(
             applications: [true, false].map {
                 TransactionPlan.Application(

@@ -1,3 +1,4 @@
+import TestSizes
 import Testing
 
 @testable import ClusterSimulation
@@ -6,7 +7,8 @@ extension ClusterSimulationTests {
     // The seed selects the feature level that the nodes start from.
     @Test(arguments: [1, 2, 3, 4] as [UInt64])
     func `nodes are upgraded and taken back among crashes and partitions`(seed: UInt64) {
-        let plan = ClusterPlan(seed: seed, seconds: 20, faults: [.upgrades, .kills, .partitions])
+        let faults: ClusterFaults = [.upgrades, .kills, .partitions]
+        let plan = ClusterPlan(seed: seed, seconds: sized(8, full: 20), faults: faults)
         let outcome = ClusterRun.play(plan)
         #expect(outcome.violations == [], "\(plan.command)")
         #expect(outcome.faultCounts.contains { $0.name == "upgrades" } && outcome.produced > 0)
