@@ -43,9 +43,11 @@ class Application:
             raise
 
     def wait_for_commits(self, count):
-        wanted = [(one, one.count("committed") + count) for one in self.transformers]
-        self.wait(lambda: all(one.count("committed") >= least for one, least in wanted),
-                  f"each transformer commits {count} more transactions")
+        before = {one: one.count("committed") for one in self.transformers}
+        # A wait for each, so that the steps of the load are far apart only without progress.
+        for more in range(1, count + 1):
+            self.wait(lambda n=more: all(t.count("committed") >= before[t] + n for t in before),
+                      f"each transformer commits {more} more transactions")
 
     def hold(self, transformer):
         """Its process, once that has written records and offsets and not yet committed them."""

@@ -9,6 +9,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from application import SECONDS, Application
 from cluster import eventually
 from load import ProducerLoad, create_topic
+from sizes import sized
 from transformer import LIBRARIES, PARTITIONS, transform
 
 FENCED = re.compile(r"_FENCED|ProducerFenced")
@@ -23,8 +24,7 @@ class Reader:
         self.consumer = Consumer({
             "bootstrap.servers": cluster.bootstrap, "group.id": "unused", "log_level": 0,
             "enable.auto.commit": False, "isolation.level": isolation,
-            "auto.offset.reset": "earliest", "fetch.wait.max.ms": 50,
-            "reconnect.backoff.max.ms": 200,
+            "auto.offset.reset": "earliest", "reconnect.backoff.max.ms": 200,
         })
         self.consumer.assign(
             [TopicPartition(topic, number, OFFSET_BEGINNING) for number in range(PARTITIONS)])
@@ -97,8 +97,8 @@ def fence_a_zombie(application):
 def test_read_committed_sees_each_input_once(application, history, topic):
     cluster, application = application
     sink = f"{topic}-out"
-    load = ProducerLoad(cluster, history, topic, PARTITIONS, rate=100, sizes=(20,), ahead=20)
-    load.start()
+    load = ProducerLoad(cluster, history, topic, PARTITIONS, rate=100, sizes=(20,),
+                        ahead=sized(2 * PARTITIONS, full=20)).start()
     # Reads all along: it must never be shown a record whose transaction is aborted later.
     with Reader(cluster, sink, "read_committed") as committed:
         application.wait_for_commits(3)

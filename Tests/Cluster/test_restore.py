@@ -33,7 +33,8 @@ from transformer import PARTITIONS, transform
 
 pytestmark = pytest.mark.object_storage
 
-SOON_REMOTE = {"remote.storage.enable": "true", "local.retention.ms": "500"}
+# Local retention alone would keep a segment open for an upload interval.
+SOON_REMOTE = {"remote.storage.enable": "true", "local.retention.ms": "500", "segment.ms": "1000"}
 TOPICS = {
     "input": (PARTITIONS, SOON_REMOTE),
     "output": (PARTITIONS, SOON_REMOTE | {"retention.ms": "-1"}),
@@ -48,6 +49,11 @@ DYNAMIC = {
 }
 # The sources of values in DescribeConfigs that are stored in the metadata.
 DYNAMIC_SOURCES = {1, 2, 3, 8}
+
+
+def slow_listings(proxy):
+    """A node that may not write tries for ten seconds to take a point, as fast as it can list."""
+    return proxy.inject(faults.slow(0.5), "list")
 
 
 def admin_of(cluster):
@@ -143,10 +149,12 @@ def test_three_nodes_destroyed_under_transactions_are_restored(clusters, history
     # interval has every event loop write objects faster than moto takes them on a busy machine.
     old = clusters.start(3, settings={
         "object.store.upload.interval.ms": 10_000,
+        "object.store.recovery.points": sized(2, full=12),
         "object.store.recovery.interval.ms": "1s", "log.cleaner.backoff.ms": 200})
     table = populate(old, history)
     wait_for_configurations(old)
-    load = ProducerLoad(old, history, "input", PARTITIONS, rate=100, sizes=(200,), ahead=20).start()
+    load = ProducerLoad(old, history, "input", PARTITIONS, rate=100, sizes=(200,),
+                        ahead=sized(2 * PARTITIONS, full=20)).start()
     with copying(old) as application:
         application.wait_for_commits(5)
         wait_until_only_remote(old.nodes, "output", 0, 0)
@@ -254,6 +262,7 @@ def test_a_second_cluster_writes_nothing_under_a_prefix_that_has_an_owner(
         create_topic(cluster, history, topic, replicas=1, config=tiered())
         loads.append(NumberedRecords(cluster, topic, 1).write(size))
     wait_for_problem(stranger.node(1), "belongs to another cluster")
+    slow_listings(s3_proxy)
     status, body = stranger.node(1).ask("/admin/cluster/recovery-point", "POST", SECONDS)
     assert status == 503 and "belongs to another cluster" in body, body
     wait_until_only_remote(owner.nodes, topic, 0, 0)
@@ -283,6 +292,7 @@ def test_a_cluster_that_still_runs_goes_on_until_a_restored_one_takes_over(
     take_over(new)
     records.write(MIB)
     wait_for_problem(old.node(1), "has taken this prefix over")
+    slow_listings(s3_proxy)
     # Once this is answered, no earlier point is still being written or collected.
     assert old.node(1).ask("/admin/cluster/recovery-point", "POST", SECONDS)[0] == 503
     changes = s3_proxy.count("put", "delete")

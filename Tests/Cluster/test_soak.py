@@ -14,16 +14,21 @@ from sizes import sized
 from soak import growth
 from soak.checks import Finding, StreamCheck, TransactionCheck, check_table, stream_value
 from soak.jobs import QueueCheck
+from soak.loads import Load
 from soak.mirror import compare_batches
 from soak.run import Soak
 from soak.schemas import RegistryCheck
 from tiering import file_bytes
 
-SECONDS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0)) * 3600 or sized(4, full=10)
+HOURS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0))
+SECONDS = HOURS * 3600 or sized(4, full=10)
 MIB = growth.MIB
 
 
-def test_the_soak_ends_without_a_finding_or_growth(cluster_factory, network_factory, bucket):
+def test_the_soak_ends_without_a_finding_or_growth(
+    cluster_factory, network_factory, bucket, monkeypatch
+):
+    monkeypatch.setattr(Load, "slowdown", 1 if HOURS else sized(3, full=1))
     seed = setting("CHRONIK_SEED", 0)
     say(f"CHRONIK_SEED={seed}")
     cluster = cluster_factory(network=network_factory(seed=seed))

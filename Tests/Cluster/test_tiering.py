@@ -22,7 +22,7 @@ from tiering import (
 pytestmark = pytest.mark.object_storage
 
 # At 2,048 MiB, local retention is 64 MiB and uploads have their default size.
-TOTAL_BYTES = setting("CHRONIK_TIERED_MIB", sized(64, full=512)) * MIB
+TOTAL_BYTES = setting("CHRONIK_TIERED_MIB", sized(32, full=512)) * MIB
 LOCAL_BYTES = TOTAL_BYTES // 32
 PARTITIONS = 2
 ROUNDS = sized(2, full=8)

@@ -206,7 +206,7 @@ class NumberedRecords:
             "bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "log_level": 0,
             "allow.auto.create.topics": False,
             "message.timeout.ms": SECONDS * 1000, "batch.size": 128 * KIB,
-            "queue.buffering.max.kbytes": 8 * KIB, "reconnect.backoff.max.ms": 200,
+            "queue.buffering.max.kbytes": 4 * KIB, "reconnect.backoff.max.ms": 200,
             "retry.backoff.ms": 20, "retry.backoff.max.ms": 200,
         })
 

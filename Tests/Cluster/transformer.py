@@ -6,6 +6,7 @@ comes. It ends at its first error, as an application under a supervisor does. `T
 that supervisor.
 """
 
+import gc
 import itertools
 import logging
 import os
@@ -243,6 +244,8 @@ def copy_records(client):
 
 
 def main(library, bootstrap, source, sink, slot):
+    # The import of a library makes many objects and no garbage.
+    gc.set_threshold(100_000)
     logging.basicConfig(level=logging.WARNING)
     try:
         copy_records(LIBRARIES[library](bootstrap, source, sink, int(slot)))
