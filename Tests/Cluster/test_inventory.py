@@ -21,7 +21,9 @@ SETTINGS = [
     registry.SETTING,
     "authorization.enable=true",
     "super.users=User:ANONYMOUS",
-    "log.retention.check.interval.ms=100",
+    "log.retention.check.interval.ms=300",
+    # Five links go on for most of the test, and each round asks for every kind of state.
+    "link.sync.interval.ms=1s",
     *(f"{key}={value}" for key, value in share_groups.SETTINGS.items()),
 ]
 

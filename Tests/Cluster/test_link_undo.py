@@ -44,6 +44,10 @@ def test_a_primary_that_is_restored_without_its_records_erases_none(cluster_fact
     assert primary.read("orders") == []
 
     def has_failed():
+        # It takes seconds, and asking the node is much cheaper than running the commands.
+        [topic] = standby.cluster.node(1).ask_json("/admin/links/standby")["topics"]
+        if topic["state"] != "failed":
+            return False
         health = standby.chronik.run("cluster", "health", code=None).stdout
         return standby.topic_state("standby", "orders") == "failed" and "was restored" in health
 
