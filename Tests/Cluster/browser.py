@@ -189,7 +189,8 @@ class Browser(Tab):
             for kind in ["mousePressed", "mouseReleased"]:
                 self.devtools("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1,
                               **point)
-            return self.run("return aim.isHit")
+            # A link changes the page in a later task.
+            return self.run("await new Promise((done) => setTimeout(done)); return aim.isHit")
 
         self.until(clicked, f"{label!r} can be clicked")
 
@@ -219,6 +220,14 @@ class Browser(Tab):
         self.fill("User", user)
         self.fill("Password", password + Keys.ENTER)
         self.wait(f"User:{user}", within=".account")
+
+    def start_tail(self):
+        """Returns once the node has named the end, behind which the tail misses no record."""
+        self.run("performance.clearResourceTimings()")
+        self.click("Live tail")
+        self.wait("Waiting for messages")
+        self.until(lambda: self.run("""return performance.getEntriesByType("resource")
+            .some((one) => one.name.includes("from=end"))"""), "the tail has begun")
 
     # The keyboard
 

@@ -114,8 +114,7 @@ def test_a_decoder_is_kept_in_the_address_and_applies_everywhere(office):
     browser.wait_column("Messages", "Value", values[:1])
 
     browser.fill("Fields", f"key = {BEYOND_DOUBLE} or value < 0")
-    browser.click("Live tail")
-    browser.wait("Waiting for messages")
+    browser.start_tail()
     office.write("counts", *({"key": long(key), "value": struct.pack(">d", value)} for key, value
                              in [(BEYOND_DOUBLE - 1, 1), (BEYOND_DOUBLE, 2), (7, -3)]))
     browser.wait_column("Messages", "Key", ["7", str(BEYOND_DOUBLE)])

@@ -205,8 +205,7 @@ def test_messages_are_read_filtered_and_followed(admin, shop):
     admin.wait_column("Messages", "Key", ["json"])
 
     admin.fill("Filter", "wanted")
-    admin.click("Live tail")
-    admin.wait("Waiting for messages")
+    admin.start_tail()
     shop.write("samples", {"value": "wanted 1"}, {"value": "other"}, {"value": "wanted 2"})
     admin.wait_column("Messages", "Value", ["wanted 2", "wanted 1"])
     shop.write("samples", {"value": "wanted 3"})

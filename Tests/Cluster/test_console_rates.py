@@ -18,6 +18,7 @@ from cluster import SECONDS, Cluster, eventually, stand_alone
 from command import Chronik
 from console_api import Caller
 from ports import free_address
+from sizes import sized
 from subscription import subscribe
 
 pytestmark = pytest.mark.xdist_group("console-rates")
@@ -42,7 +43,8 @@ def steady_load(bootstrap, topics, group):
     def run():
         producer = Producer(kafka)
         consumer = Consumer(kafka | {"group.id": group, "auto.offset.reset": "earliest",
-                                     "auto.commit.interval.ms": 100, "fetch.wait.max.ms": 50})
+                                     "auto.commit.interval.ms": sized(200, full=100),
+                                     "fetch.wait.max.ms": sized(200, full=50)})
         subscribe(consumer, topics)
         began, sent = time.monotonic(), 0
         while not stop.is_set():
@@ -50,7 +52,7 @@ def steady_load(bootstrap, topics, group):
                 for topic in topics:
                     producer.produce(topic, b"x" * 100, partition=0)
                 sent += 1
-            consumer.consume(1_000, 0.05)
+            consumer.consume(1_000, sized(0.2, full=0.05))
         producer.flush(SECONDS)
         consumer.close()
 
