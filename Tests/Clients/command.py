@@ -7,9 +7,11 @@ import subprocess
 from broker import ENVIRONMENT, SERVER
 
 COMMAND = str(pathlib.Path(SERVER).with_name("chronik"))
-# A home that cannot hold a profile, unless a test gives its own.
 ISOLATED = {k: v for k, v in ENVIRONMENT.items() if k != "XDG_CONFIG_HOME"} | {
-    "HOME": "/nonexistent"
+    # A home that cannot hold a profile, unless a test gives its own.
+    "HOME": "/nonexistent",
+    # Parsing the system's bundle of authorities costs several times as much as a command.
+    "SSL_CERT_FILE": "/dev/null",
 }
 
 

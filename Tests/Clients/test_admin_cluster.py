@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from broker import ENVIRONMENT, SERVER, START_SECONDS
 from ports import free_address
+from sizes import sized
 from test_admin import ask, ask_json, metrics, value
 
 SECONDS = 30
@@ -54,6 +55,7 @@ class Node:
             "--peers", peers,
             "--data-dir", str(self.directory / "data"),
             "--admin-addr", self.admin_address,
+            "--set", f"offsets.topic.num.partitions={sized(6, full=50)}",
         ]
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(

@@ -17,7 +17,7 @@ from avro_schemas import Model, TooDeep
 from schema_probe import ask, schema
 from sizes import sized
 
-SEEDS = sized(300, full=1000)
+SEEDS = sized(150, full=1000)
 
 
 def ours(avro_json):

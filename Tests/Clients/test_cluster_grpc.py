@@ -20,6 +20,7 @@ from grpc_tools import protoc
 
 from broker import ENVIRONMENT, ROOT, SERVER
 from ports import free_address
+from sizes import sized
 
 NAME = "grpc-cluster"
 DEADLINE = 40
@@ -55,6 +56,7 @@ class Node:
                     "--set", f"raft.transport={self.cluster.transport}",
                     "--set", f"cluster.name={NAME}",
                     "--set", "wal.file.bytes=8388608", "--set", "event.loops=2",
+                    "--set", f"offsets.topic.num.partitions={sized(3, full=50)}",
                 ],
                 stdin=subprocess.DEVNULL, stderr=log, env=ENVIRONMENT,
             )

@@ -11,7 +11,7 @@ from jsonschema import Draft7Validator, Draft202012Validator
 from schema_probe import ask, schema
 from sizes import sized
 
-SEEDS = range(sized(100, full=300))
+SEEDS = range(sized(50, full=300))
 TYPES = ["null", "boolean", "object", "array", "string", "number", "integer"]
 NAMES = ["a", "b", "ab"]
 
@@ -162,7 +162,7 @@ def dynamic_resources(rng):
 def test_dynamic_references_resolve_as_in_the_library():
     rng = random.Random(0)
     cases = []
-    for _ in range(200):
+    for _ in range(sized(100, full=200)):
         value = [document(rng, 1)]
         for _ in range(rng.randrange(4)):
             value = {rng.choice(NAMES): value}

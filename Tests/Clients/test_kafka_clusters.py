@@ -76,7 +76,8 @@ def test_nodes_admit_each_other_by_the_controllers_password(start, tmp_path):
             + clients(user1="test")
         )
         data = ["--data-dir", tmp_path / f"data-{n}", "--admin-addr=none"]
-        return start("start", "--config", path, *data, *options)
+        few = "--offsets-topic-num-partitions=1"
+        return start("start", "--config", path, *data, few, *options)
 
     nodes = [node(n) for n in range(3)]
     for one in nodes:

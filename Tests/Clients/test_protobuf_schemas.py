@@ -190,7 +190,7 @@ def indexes(descriptor):
 def test_seeded_records_decode_and_encode_as_in_the_python_library(compiled):
     pool, text, descriptor = compiled
     records, decodes = [], []
-    for seed in range(sized(30, full=100)):
+    for seed in range(sized(15, full=100)):
         rng = random.Random(seed)
         message = new(pool, rng.choice(["shop.All"] * 8 + ["shop.First", "shop.All.Inner"]))
         data = fill(rng, message).SerializeToString()

@@ -39,13 +39,17 @@ def configure(chronik, *pairs, code=0):
 
 
 def warnings(chronik, kind):
-    health = chronik.json("cluster", "health")
-    return [one["warning"] for one in health["warnings"] if one["kind"] == kind]
+    """`None` while the node is unhealthy, as it is until a link's new topic has its leader."""
+    done = chronik.run("--format", "json", "cluster", "health", code=None)
+    health = json.loads(done.stdout)
+    assert done.returncode == (0 if health["healthy"] else 1), done.stderr
+    found = [one["warning"] for one in health["warnings"] if one["kind"] == kind]
+    return found if health["healthy"] else None
 
 
 def wait_for(chronik, kind, text):
     def is_listed():
-        return any(text in message for message in warnings(chronik, kind))
+        return any(text in message for message in warnings(chronik, kind) or [])
 
     eventually(is_listed, f"the health warns of {text}", SECONDS)
 
@@ -58,7 +62,7 @@ def logged(broker, text):
 
 
 def wait_for_none(chronik, kind):
-    eventually(lambda: not warnings(chronik, kind), f"{kind} has ended", SECONDS)
+    eventually(lambda: warnings(chronik, kind) == [], f"{kind} has ended", SECONDS)
 
 
 def test_a_configuration_that_loses_jobs_is_warned_of_while_it_holds(plain):

@@ -15,6 +15,8 @@ import grpc
 import pytest
 from grpc_tools import protoc
 
+from sizes import sized
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROBE = os.environ.get("CHRONIK_GRPC_PROBE", str(ROOT / ".build/bin/grpc-probe"))
 CLUSTER = "probe-cluster"
@@ -566,7 +568,7 @@ def canonical(message):
 @pytest.mark.parametrize("name", NAMES)
 def test_our_codec_agrees_with_pythons(pb, codec, name):
     draw = random.Random(name)
-    for _ in range(200):
+    for _ in range(sized(80, full=200)):
         message = fill(draw, getattr(pb, name)())
         ours = codec.reencoded(name, message.SerializeToString())
         assert ours is not None, message
@@ -577,7 +579,7 @@ def test_our_codec_agrees_with_pythons(pb, codec, name):
 def test_what_our_codec_makes_of_damage_python_can_read(pb, codec, name):
     draw = random.Random(name)
     read = 0
-    for _ in range(300):
+    for _ in range(sized(120, full=300)):
         data = bytearray(fill(draw, getattr(pb, name)()).SerializeToString()[:2000])
         for _ in range(draw.choice([1, 1, 3])):
             if data:

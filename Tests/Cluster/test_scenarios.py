@@ -15,6 +15,15 @@ from sizes import sized
 PARTITIONS = 3
 ROUNDS = setting("CHRONIK_CLUSTER_ROUNDS", sized(1, full=3))
 FAILOVERS = setting("CHRONIK_CLUSTER_FAILOVERS", sized(3, full=10))
+# For loads that run all through a stop, a pause or a catch-up.
+STEADY_RATE = sized(100, full=300)
+
+
+@pytest.fixture
+def cluster_factory(cluster_factory):
+    """Every fault also hits the partitions of the offsets topic, which any consumer creates."""
+    few = ["--set", f"offsets.topic.num.partitions={sized(3, full=50)}"]
+    return lambda options=(), **settings: cluster_factory(options=[*few, *options], **settings)
 
 
 def seeded():
@@ -185,13 +194,13 @@ def test_a_dead_leader_is_replaced(cluster, history, topic, verify, bound):
 
 def test_a_follower_that_was_away_catches_up(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
-    loads, reader = start_loads(cluster, history, topic)
+    loads, reader = start_loads(cluster, history, topic, STEADY_RATE)
     leader = cluster.wait_leader(topic, 0)
     follower = cluster.others(leader)[0]
     history.add("fault", fault="kill", node=follower.number)
     follower.kill()
     for load in loads:
-        load.wait_acknowledged(sized(100, full=300))
+        load.wait_acknowledged(sized(50, full=300))
     with steady_loads():
         follower.start().wait_ready()
     for load in loads:
@@ -211,7 +220,8 @@ def test_a_follower_away_past_the_end_of_the_log_gets_a_snapshot(cluster_factory
     create_topic(cluster, history, topic, 1)
     leader = cluster.wait_leader(topic, 0)
     follower = cluster.others(leader)[0]
-    writer = ProducerLoad(cluster, history, topic, 1, rate=1_000, sizes=(20_000,), ahead=20).start()
+    writer = ProducerLoad(cluster, history, topic, 1, rate=sized(200, full=1_000),
+                          sizes=(20_000,), ahead=sized(4, full=20)).start()
     writer.wait_acknowledged(20)
     history.add("fault", fault="kill", node=follower.number)
     follower.kill()
@@ -259,14 +269,14 @@ def test_a_power_cut_of_the_whole_cluster_loses_nothing(cluster, history, topic,
 
 def test_a_rolling_restart_is_nothing_clients_must_handle(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
-    loads, reader = start_loads(cluster, history, topic)
+    loads, reader = start_loads(cluster, history, topic, STEADY_RATE)
     for node in cluster.nodes:
         history.add("fault", fault="restart", node=node.number)
         assert node.terminate() == 0, node.log()
         node.start().wait_ready()
         cluster.wait_healthy()
         for load in loads:
-            load.wait_acknowledged(50)
+            load.wait_acknowledged(sized(20, full=50))
     # Any error that reached a client fails here.
     finish(loads, reader)
     verify(cluster, topic, PARTITIONS)
@@ -274,7 +284,7 @@ def test_a_rolling_restart_is_nothing_clients_must_handle(cluster, history, topi
 
 def test_a_paused_leader_is_replaced_and_comes_back_as_a_follower(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
-    loads, reader = start_loads(cluster, history, topic)
+    loads, reader = start_loads(cluster, history, topic, STEADY_RATE)
     leader = cluster.wait_leader(topic, 0)
     history.add("fault", fault="pause", node=leader.number)
     leader.pause()
@@ -319,7 +329,7 @@ def test_without_a_majority_nothing_is_acknowledged(cluster, history, topic, ver
 def test_leadership_can_be_handed_over_under_load(cluster, history, topic, verify):
     create_topic(cluster, history, topic, PARTITIONS)
     # No acks=1 record may be lost here, so every change of leader must be a transfer. The first
-    # consumer creates the 50 partitions of the offsets topic, which can stall a busy machine into
+    # consumer creates the partitions of the offsets topic, which can stall a busy machine into
     # an election; they exist before the load starts.
     first = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "first"})
     first.committed([TopicPartition(topic, 0)], timeout=60)

@@ -11,6 +11,7 @@ from broker import ENVIRONMENT
 from cluster import SECONDS, eventually, say, stand_alone
 from console_api import Caller
 from load import create_topic, setting
+from sizes import sized
 from test_cluster_commands import ask, run
 from test_direct_writes import (
     KILLS,
@@ -27,6 +28,8 @@ from test_direct_writes import (
 CONFIG = {"retention.ms": "-1", "segment.bytes": str(3 << 20)}
 CACHED = {**CONFIG, "write.caching": "true"}
 SIZES = [100, 100, 100, 8 << 10, 8 << 10, 256 << 10]
+# The consumer of a `Stream` creates the offsets topic, and commits nothing.
+FEW = ["--set", f"offsets.topic.num.partitions={sized(1, full=50)}"]
 SKIPPED = 1_000_000
 RISK = "write.caching acknowledges records before they are synced"
 
@@ -196,7 +199,7 @@ class Stream(threading.Thread):
 
 
 def test_clients_go_on_after_a_loss_and_operators_learn_of_it(cluster_factory):
-    cluster = cluster_factory().start()
+    cluster = cluster_factory(options=FEW).start()
     cluster.wait_leader()
     assert RISK in run(cluster, "topic create t -p 1 -c write.caching=true")
     stream = Stream(cluster, "t")
@@ -241,7 +244,7 @@ def test_clients_go_on_after_a_loss_and_operators_learn_of_it(cluster_factory):
 
 
 def test_plans_name_the_risk_and_an_unclean_election_ends_the_wait(cluster_factory):
-    cluster = cluster_factory(options=["--set", "admin.console.writers=all"]).start()
+    cluster = cluster_factory(options=[*FEW, "--set", "admin.console.writers=all"]).start()
     cluster.wait_leader()
     plan = ask(cluster, "topic create t -r 1 -c write.caching=true --dry-run")["plan"]
     assert "it has one replica, so any crash" in plan

@@ -10,12 +10,14 @@ from installed import run
 from port_proxy import ContainerNetwork
 
 from broker import ROOT, SERVER
+from sizes import sized
 
 
 @pytest.fixture(scope="session")
 def dist(tmp_path_factory):
     """The Debian package and the tarball of the programs under test."""
-    environment = {**os.environ, "PACKAGE_COMPRESSION": "gzip", "DPKG_DEB_COMPRESSOR_LEVEL": "1"}
+    method = sized("none", full="gzip")
+    environment = os.environ | {"PACKAGE_COMPRESSION": method, "DPKG_DEB_COMPRESSOR_LEVEL": "1"}
     folder, programs = tmp_path_factory.mktemp("dist"), pathlib.Path(SERVER).parent
     return run(ROOT / "scripts/package", folder, programs, env=environment).split()
 
