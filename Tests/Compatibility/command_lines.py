@@ -119,10 +119,16 @@ def effect(call, key):
 def shown(done, key):
     """The value of a key in the output of `--config-check`, and where that value was given."""
     output = done.stdout if done.returncode == 0 else ""
-    if secret := re.search(rf"\n# {re.escape(key)} is set, and not shown(.*)", output):
-        return "a secret", secret[1]
-    found = re.search(rf'^"?{re.escape(key)}"? = (.*?)  # (.*)', output, re.M)
-    return found.groups() if found else (None, "")
+    return settings_in(output).get(key, (None, ""))
+
+
+@functools.cache
+def settings_in(output):
+    plain = re.findall(r'^"?([^\s"]+)"? = (.*?)  # (.*)', output, re.M)
+    secrets = re.findall(r"\n# (\S+) is set, and not shown(.*)", output)
+    return {key: (value, origin) for key, value, origin in plain} | {
+        key: ("a secret", origin) for key, origin in secrets
+    }
 
 
 def parts(call):
@@ -133,7 +139,7 @@ def parts(call):
 
 
 def context_of(call, key):
-    """The other settings that a call needs."""
+    """The settings that a call needs, unless it or another of its batch gives them."""
     command, way, *_ = parts(call)
     context = dict(CLUSTER) if command == "cluster" and way != "nodes" else {}
     for files in (TLS_FILES, ADMIN_TLS_FILES):
@@ -141,7 +147,8 @@ def context_of(call, key):
             context |= dict.fromkeys(files, "./file")
     if key == "raft.tls.listener":
         context |= dict.fromkeys(LISTENER_FILES, "./file") | {"listen.addr": "SSL://127.0.0.1:7"}
-    context.pop("peers" if key == "join" else key, None)
+    if key == "join":
+        context.pop("peers", None)
     return context
 
 
@@ -149,7 +156,8 @@ def context_of(call, key):
 def checked(*calls):
     """Runs `--config-check` with calls and the keys they set; all need the first's context."""
     first, key = calls[0]
-    context = context_of(first, key)
+    given = {key for _, key in calls}
+    context = {name: value for name, value in context_of(first, key).items() if name not in given}
     arguments = [word for pair in context.items() for word in ("--set", "=".join(pair))]
     environment = dict(ENVIRONMENT)
     with tempfile.TemporaryDirectory() as folder:

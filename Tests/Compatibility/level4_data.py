@@ -3,6 +3,7 @@
 import json
 
 import group_offsets
+from cluster import eventually
 from level3_data import LINK, ROUNDS, WORKERS, Level3Nodes, rows
 from ports import free_address
 
@@ -29,6 +30,15 @@ class Level4Nodes(Level3Nodes):
 
     def committed(self, group):
         return group_offsets.committed(self.addresses[0], group)
+
+    def wait_for_leaders(self):
+        """An undo fails while leaderships move, which they do some seconds after a start."""
+
+        def is_balanced():
+            known = (node.metadata().partitions.values() for node in self.cluster.nodes)
+            return all(one.leader == one.replicas[0] for each in known for one in each)
+
+        eventually(is_balanced, "the first replicas lead", 120)
 
     def acts(self):
         listed = self.cluster.node(1).ask_json("/admin/undo")

@@ -73,6 +73,7 @@ def observe(recorded, folder):
     with Level4Nodes(folder).unpack(recorded, "nodes", "bucket", "source").running() as nodes:
         nodes.reconnect()
         nodes.run(f"link status {LINK} --wait 60s")
+        nodes.wait_for_leaders()
         # So that there is a connection to list.
         with nodes.cluster.node(1).reader() as client:
             client.metadata()

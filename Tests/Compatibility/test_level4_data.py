@@ -117,6 +117,7 @@ def test_the_nodes_open_and_go_on(recorded, manifest, tmp_path):
         # Now all of it is in this release's checkpoints.
         nodes.stop()
         nodes.start()
+        nodes.wait_for_leaders()
         assert_whole(nodes, manifest)
         assert_acts_are_undone(nodes)
         assert_cached_topics_go_on(nodes)
