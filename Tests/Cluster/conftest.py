@@ -13,6 +13,7 @@ import history_check  # noqa: E402
 import load  # noqa: E402
 import network as networks  # noqa: E402
 from allowance import resume_loads  # noqa: E402
+from browser import Browser  # noqa: E402
 from cluster import Cluster, say  # noqa: E402
 from history import History  # noqa: E402
 from observer import Observer  # noqa: E402
@@ -118,9 +119,6 @@ def clusters(bucket, cluster_factory):
 @pytest.fixture(scope="session")
 def chromium():
     """One for all tests of a process; whoever has used it resets it."""
-    # Runs without a browser are spared the import of Selenium.
-    from browser import Browser
-
     browser = Browser()
     yield browser
     browser.close()
