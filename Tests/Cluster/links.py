@@ -16,7 +16,6 @@ from allowance import Allowance
 from broker import ROOT, SERVER
 from cluster import SECONDS, NotServed, eventually, stand_alone
 from command import Chronik
-from sizes import sized
 
 CLIENT = {"log_level": 0, "reconnect.backoff.max.ms": 200}
 
@@ -207,7 +206,7 @@ class TransactionLoad(threading.Thread):
         self.codec, self.topic, self.changelog = codec, topic, changelog
         self.producer = site.transactional_producer(codec, **{"compression.type": codec})
         self.committed, self.aborted, self.failure = [], [], None
-        self.allowance = Allowance(sized(5, full=8))
+        self.allowance = Allowance(8)
         self.stopping = threading.Event()
         self.start()
 

@@ -46,7 +46,7 @@ def test_a_move_under_load_and_kills_keeps_every_offset(cluster_factory):
 
     try:
         for load in loads:
-            load.allowance.grant(13)
+            load.allowance.grant(10)
         eventually(has_gaps, "the source has compacted")
         target.chronik.run("link", "create", "move", "--from", source.bootstrap)
         wait_for_more()
