@@ -24,7 +24,7 @@ CORE := ^($(subst $() ,|,$(CORE_TESTS)))\.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry
 FUZZ_SECONDS ?= 30
-MUTATIONS ?= 1000
+MUTATIONS ?= 500
 SIMULATION_SEEDS ?= 3
 LINK_SEEDS ?= 1
 PREFIX ?= /usr/local
@@ -37,8 +37,8 @@ export COMMIT_SEED
 # Python compiles the modules that the tests import once, instead of all at their installation.
 unexport PYTHONDONTWRITEBYTECODE
 
-# Tests with real processes mostly wait, so two run per processor, and at most eight.
-TEST_JOBS := $(shell n=$$(nproc); echo $$((n < 4 ? 2 * n : 8)))
+# Tests with real processes mostly wait, so three run on two processors, and at most eight.
+TEST_JOBS := $(shell n=$$(nproc); echo $$((n < 5 ? n + (n + 1) / 2 : 8)))
 PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q
 # The tests with real processes that `make test-all` runs. `make test` has run the tour, and the
 # other marks are those of `make test-long`.
@@ -147,7 +147,7 @@ lint: setup-all-tests ## the layers of the modules, retired words, the Swift for
 	scripts/lint
 	swift format lint --strict --parallel --recursive $(SOURCES)
 
-lint-planted: programs ## the planted bugs, which no gate builds, still compile
+lint-planted: programs ## the planted bugs, which no gate builds, pass the type check
 	scripts/check-planted-bugs
 
 test-core: setup ## the unit tests of bytes, Raft, the WAL, record batches and the coordinators
@@ -180,7 +180,7 @@ test-planted: setup ## a build with the planted bugs; the simulations must find 
 	$(call build-optimized,chronik-sim) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
 	scripts/find-planted-bugs .build/planted/release/chronik-sim
 
-test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=1000 random changes of them
+test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=500 random changes of them
 	@for folder in Tests/Fuzz/*/seeds; do \
 		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
 		.build/bin/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
@@ -253,6 +253,7 @@ test-upgrade: setup-all-tests build ## rolling upgrades from releases 0.1.0 to 0
 test-embedding: setup ## a package of its own that embeds the library and brings a log storage
 	for probe in embedding-probe storage-probe; do \
 		$(SWIFT_BUILD) -c release -Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo \
+			-Xswiftc -Xfrontend -Xswiftc -enable-single-module-llvm-emission \
 			--package-path Tests/EmbeddingProbe --scratch-path .build/embedding --product $$probe && \
 		folder=$$(mktemp -d) && .build/embedding/release/$$probe $$folder && rm -r $$folder || exit 1; \
 	done

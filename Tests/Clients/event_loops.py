@@ -5,10 +5,12 @@ import dataclasses
 import os
 import random
 
+from sizes import sized
+
 # The server's own variable, so a test's `--set event.loops=N` wins over it.
 VARIABLE = "CHRONIK_EVENT_LOOPS"
-# Loops beyond the cores cost the tests time, so half of the servers run one.
-COUNTS = (1, 1, 1, 2, 3, 4)
+# Loops beyond the cores cost the tests time, so many servers run one.
+COUNTS = sized((1, 1, 1, 1, 2, 3), full=(1, 1, 1, 2, 3, 4))
 
 
 @dataclasses.dataclass
