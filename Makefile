@@ -3,8 +3,9 @@
 DEBUG_INFO ?= none
 # The optimizer spends a tenth of its time in glibc's allocator.
 SWIFT_BUILD := LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always swift build -debug-info-format $(DEBUG_INFO)
-# The release build of the programs in $(1); Package.swift says which modules inline across others.
-build-optimized = CHRONIK_BUILD=release CHRONIK_PROGRAMS='$(1)' $(SWIFT_BUILD) -c release --static-swift-stdlib
+# The release build of the programs in $(1).
+build-optimized = CHRONIK_BUILD=release CHRONIK_PROGRAMS='$(1)' $(SWIFT_BUILD) -c release \
+	--static-swift-stdlib -Xswiftc -cross-module-optimization
 # Run-time checks of exclusive access cost a small produce 3 %. The planted build keeps them.
 RELEASE_FLAGS := -Xswiftc -enforce-exclusivity=unchecked
 SHIPPED := chronik chronik-server chronik-bench

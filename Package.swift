@@ -376,9 +376,6 @@ switch Context.environment["CHRONIK_BUILD"] {
 case "release":
     let programs = Context.environment["CHRONIK_PROGRAMS"] ?? ""
     keepOnly(Set(programs.split(separator: " ").map(String.init)))
-    for target in package.targets where alwaysOptimized.contains(target.name) {
-        target.swiftSettings?.append(.unsafeFlags(["-cross-module-optimization"]))
-    }
 case "quick":
     // The package manager links all test targets into one program.
     if let wanted = Context.environment["CHRONIK_TEST_TARGETS"]?.split(separator: " "),
