@@ -59,6 +59,7 @@ OWN_METRICS = ("chronik_share_", "chronik_link_", "chronik_schema_")
 # These have samples only once the link has followed its source, and the queues are read.
 LATE_METRICS = {
     "chronik_link_followed_timestamp_seconds by link",
+    "chronik_link_last_contact_timestamp_seconds by link",
     "chronik_share_group_oldest_record_timestamp_seconds by group",
 }
 SCHEMA = registry.fixed("Route")
