@@ -20,9 +20,6 @@ USAGES = {
     "clientAuth": ExtendedKeyUsageOID.CLIENT_AUTH,
 }
 SIGNS_CERTIFICATES = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
-# As `openssl req` names them.
-CURVE = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256")
-RSA = ("-newkey", "rsa:2048")
 
 
 class Identity(NamedTuple):
@@ -36,11 +33,11 @@ def openssl(*arguments: object) -> None:
     subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True)
 
 
-def new_key(path: str, key_type: tuple[str, ...] = CURVE) -> Key:
+def new_key(path: str, rsa_bits: int | None = None) -> Key:
     key: Key = (
-        ec.generate_private_key(ec.SECP256R1())
-        if key_type == CURVE
-        else rsa.generate_private_key(65537, int(key_type[-1].removeprefix("rsa:")))
+        rsa.generate_private_key(65537, rsa_bits)
+        if rsa_bits
+        else ec.generate_private_key(ec.SECP256R1())
     )
     file = pathlib.Path(path)
     file.touch(0o600)
@@ -106,7 +103,7 @@ class Authority:
         usage: str,
         hosts: str = "",
         days: int = 90,
-        key_type: tuple[str, ...] = CURVE,
+        rsa_bits: int | None = None,
         digest: str = "sha256",
     ) -> Identity:
         """With `days` below 0 it has expired."""
@@ -118,7 +115,7 @@ class Authority:
         if hosts:
             extensions.append(x509.SubjectAlternativeName(map(host_of, hosts.split(","))))
         certificate.write_text(
-            self.sign(name_of(subject), new_key(key, key_type), days, *extensions)
+            self.sign(name_of(subject), new_key(key, rsa_bits), days, *extensions)
         )
         if digest != "sha256":
             # The library refuses to sign with SHA-1.

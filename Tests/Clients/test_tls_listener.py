@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 import raw_requests
 from broker import Broker
-from certificates import RSA, Authority
+from certificates import Authority
 from raw_requests import RawClient
 from test_admin import metrics, value
 
@@ -117,7 +117,7 @@ def test_records_come_back_as_they_were_sent(start, root, topic):
 
 
 def test_both_versions_work_and_weak_ciphers_do_not(start, root, authority):
-    identity = authority.issue("/CN=s", usage="serverAuth", hosts="IP:127.0.0.1", key_type=RSA)
+    identity = authority.issue("/CN=s", usage="serverAuth", hosts="IP:127.0.0.1", rsa_bits=2048)
     broker = start(identity=identity)
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         with connect(broker, root, version=version) as client:
@@ -152,7 +152,7 @@ def test_sha1_is_served_and_not_accepted(start, root, authority):
 
 
 def test_a_key_that_is_too_weak_is_refused_with_the_remedy(tmp_path, authority):
-    identity = authority.issue("/CN=s", usage="serverAuth", key_type=("-newkey", "rsa:1024"))
+    identity = authority.issue("/CN=s", usage="serverAuth", rsa_bits=1024)
     broker = Broker(
         tmp_path / "data",
         *("--set", "listener.security.protocol.map=PLAINTEXT:SSL"),

@@ -11,7 +11,7 @@ import subprocess
 from installed import run
 
 from broker import ROOT
-from certificates import RSA, Authority
+from certificates import Authority
 from cluster import eventually
 
 PROGRAMS = ROOT / ".build/kubernetes/bin"
@@ -55,7 +55,7 @@ class ControlPlane:
         (folder / "kubeconfig").chmod(0o600)
 
     def start(self):
-        signer = self.authority.issue("/CN=accounts", usage="clientAuth", key_type=RSA).key
+        signer = self.authority.issue("/CN=accounts", usage="clientAuth", rsa_bits=2048).key
         self.spawn("etcd", f"--data-dir={self.folder}/etcd-data", "--unsafe-no-fsync")
         self.spawn(
             "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
