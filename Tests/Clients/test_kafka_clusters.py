@@ -8,6 +8,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from ports import free_address
 from server_process import READY, check, servers
+from sizes import sized
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule required"
@@ -76,7 +77,7 @@ def test_nodes_admit_each_other_by_the_controllers_password(start, tmp_path):
             + clients(user1="test")
         )
         data = ["--data-dir", tmp_path / f"data-{n}", "--admin-addr=none"]
-        few = "--offsets-topic-num-partitions=1"
+        few = f"--offsets-topic-num-partitions={sized(1, full=50)}"
         return start("start", "--config", path, *data, few, *options)
 
     nodes = [node(n) for n in range(3)]
