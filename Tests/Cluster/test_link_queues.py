@@ -234,15 +234,23 @@ def test_what_kafka_has_settled_is_carried_if_it_says_so_and_else_listed(cluster
     add_jobs(east, b"busy", b"a", b"b")
     work_until_last(east)
     add_jobs(east, b"open")
+
+    def plan():
+        done = west.chronik.run("link", "promote", "move", "--dry-run")
+        return done.stdout + done.stderr
+
     address = ("127.0.0.1", int(front.split(":")[1]))
     with socketserver.ThreadingTCPServer(address, ShareCoordinator) as relay:
         relay.daemon_threads, relay.broker, relay.error = True, back.split(":"), NOT_AUTHORIZED
         threading.Thread(target=relay.serve_forever, args=(0.01,), daemon=True).start()
-        west.chronik.run("link", "create", "move", "--from", front)
-        west.chronik.run("link", "status", "move", "--wait", SECONDS)
-        plan = west.chronik.run("link", "promote", "move", "--dry-run")
-        assert "up to 3 settled jobs again" in plan.stdout + plan.stderr
-        relay.error = 0
-        west.chronik.run("link", "promote", "move", "--yes")
-        relay.shutdown()
+        try:
+            west.chronik.run("link", "create", "move", "--from", front)
+            west.chronik.run("link", "status", "move", "--wait", SECONDS)
+            # The mirrors can catch up before the link has created the offsets topic.
+            eventually(lambda: "no coordinator here" not in plan(), "the group has a coordinator")
+            assert "up to 3 settled jobs again" in plan()
+            relay.error = 0
+            west.chronik.run("link", "promote", "move", "--yes")
+        finally:
+            relay.shutdown()
     assert work_until_last(west) == [b"busy", b"open"]
