@@ -28,9 +28,9 @@ struct DirectoryTree {
     // MARK: Lookups
 
     static func split(_ path: String) -> (directory: String, name: String) {
-        guard let slash = path.lastIndex(of: "/") else { return ("/", path) }
+        guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return ("/", path) }
         let directory = slash == path.startIndex ? "/" : String(path[..<slash])
-        return (directory, String(path[path.index(after: slash)...]))
+        return (directory, String(path[path.utf8.index(after: slash)...]))
     }
 
     func entry(_ path: String) -> Entry? {
