@@ -96,9 +96,12 @@ enum Numbered {
     }
 
     static func messages(_ number: UInt64, bytes: Int) -> PeerFrame {
-        let payload = RaftPayload(
-            copying: (0..<bytes).map { UInt8(truncatingIfNeeded: UInt64($0) &* 7 &+ number) }
-        )
+        // The pattern repeats after 256 bytes, and unoptimized code is slow for each byte.
+        var pattern = (0..<min(bytes, 256)).map {
+            UInt8(truncatingIfNeeded: UInt64($0) &* 7 &+ number)
+        }
+        while pattern.count < bytes { pattern += pattern.prefix(bytes - pattern.count) }
+        let payload = RaftPayload(copying: pattern)
         let append = Message.Append(
             previousIndex: LogIndex(number),
             previousTerm: Term(1),
