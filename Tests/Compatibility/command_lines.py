@@ -1,6 +1,5 @@
 """Settings and flags. Each recorded line is a call of a program, which is made again."""
 
-import collections
 import concurrent.futures
 import functools
 import os
@@ -11,7 +10,6 @@ import tempfile
 
 from broker import ENVIRONMENT, SERVER
 from releases import QUICK_BUILD
-from sizes import sized
 
 # Under what the settings of a cluster are tried; a tried setting replaces its line.
 CLUSTER = {"node.id": "1", "raft.addr": "127.0.0.1:1", "peers": "2@127.0.0.1:2,3@127.0.0.1:3"}
@@ -112,79 +110,50 @@ def in_parallel(function, items):
 
 def effect(call, key):
     """What `--config-check` shows for a key after a call; None when the call is refused."""
-    done = checked((call, None if call.endswith(" default") else key))
-    return shown(done, key)[0]
-
-
-def shown(done, key):
-    """The value of a key in the output of `--config-check`, and where that value was given."""
-    output = done.stdout if done.returncode == 0 else ""
-    return settings_in(output).get(key, (None, ""))
+    output = checked(call, None if call.endswith(" default") else key)
+    if f"\n# {key} is set, and not shown" in output:
+        return "a secret"
+    shown = re.search(rf'^"?{re.escape(key)}"? = (.*?)  # ', output, re.M)
+    return shown.group(1) if shown else None
 
 
 @functools.cache
-def settings_in(output):
-    plain = re.findall(r'^"?([^\s"]+)"? = (.*?)  # (.*)', output, re.M)
-    secrets = re.findall(r"\n# (\S+) is set, and not shown(.*)", output)
-    return {key: (value, origin) for key, value, origin in plain} | {
-        key: ("a secret", origin) for key, origin in secrets
-    }
-
-
-def parts(call):
-    """The command, the way, the name and the value."""
+def checked(call, key):
+    """The output of `--config-check` for a call that sets `key`; empty when it is refused."""
     command, way, *given = call.split(" ")
     name, _, value = " ".join(given).partition("=")
-    return command, way, name, value
-
-
-def context_of(call, key):
-    """The settings that a call needs, unless it or another of its batch gives them."""
-    command, way, *_ = parts(call)
     context = dict(CLUSTER) if command == "cluster" and way != "nodes" else {}
     for files in (TLS_FILES, ADMIN_TLS_FILES):
         if key in files:
             context |= dict.fromkeys(files, "./file")
     if key == "raft.tls.listener":
         context |= dict.fromkeys(LISTENER_FILES, "./file") | {"listen.addr": "SSL://127.0.0.1:7"}
-    if key == "join":
-        context.pop("peers", None)
-    return context
-
-
-@functools.cache
-def checked(*calls):
-    """Runs `--config-check` with calls and the keys they set; all need the first's context."""
-    first, key = calls[0]
-    given = {key for _, key in calls}
-    context = {name: value for name, value in context_of(first, key).items() if name not in given}
+    context.pop("peers" if key == "join" else key, None)
     arguments = [word for pair in context.items() for word in ("--set", "=".join(pair))]
     environment = dict(ENVIRONMENT)
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder) / "chronik.toml"
         (file.parent / "file").write_text(FILE_CONTENTS.get(key, "a-token-of-these-tests") + "\n")
-        for _, way, name, value in (parts(call) for call, _ in calls):
-            if way == "set":
-                arguments += ["--set", f"{name}={value}"]
-            elif way == "flag":
-                arguments += [f"{name}={value}"]
-            elif way == "variable":
-                environment[name] = value
-            elif way == "file":
-                arguments += [] if file.exists() else ["--config", file.name]
-                with file.open("a") as text:
-                    text.write(f'{name} = "{value}"\n')
-            elif way == "properties":
-                file.with_suffix(".properties").write_text(f"{name}={value}\n")
-                arguments += ["--config", "chronik.properties"]
-            elif way == "kafka-variable":
-                environment |= {name: value, "CHRONIK_KAFKA_ENV_ENABLE": "true"}
-            elif way == "nodes":
-                file.write_text(NODES)
-                arguments += ["--node-id", "1"]
-                environment["CHRONIK_CONFIG"] = file.name
-        command = parts(first)[0]
-        return run(SERVER, command, "--config-check", *arguments, env=environment, cwd=folder)
+        if way == "set":
+            arguments += ["--set", f"{name}={value}"]
+        elif way == "flag":
+            arguments += [f"{name}={value}"]
+        elif way == "variable":
+            environment[name] = value
+        elif way == "file":
+            file.write_text(f'{name} = "{value}"\n')
+            arguments += ["--config", file.name]
+        elif way == "properties":
+            file.with_suffix(".properties").write_text(f"{name}={value}\n")
+            arguments += ["--config", "chronik.properties"]
+        elif way == "kafka-variable":
+            environment |= {name: value, "CHRONIK_KAFKA_ENV_ENABLE": "true"}
+        elif way == "nodes":
+            file.write_text(NODES)
+            arguments += ["--node-id", "1"]
+            environment["CHRONIK_CONFIG"] = file.name
+        done = run(SERVER, command, "--config-check", *arguments, env=environment, cwd=folder)
+    return done.stdout if done.returncode == 0 else ""
 
 
 def values_to_try(allowed):
@@ -240,47 +209,10 @@ def record_settings():
     return {f"{call} -> {key} = {result}" for (call, key), result in results.items()}
 
 
-def batches(calls):
-    """Groups calls that have one command, way and context, and set different keys."""
-    groups, seen = collections.defaultdict(list), collections.Counter()
-    for call, key in sorted(calls):
-        command, way, *_ = parts(call)
-        if way in ("set", "flag", "variable", "file") and key not in FILE_CONTENTS:
-            kind = (command, way, *context_of(call, key).items())
-            seen[kind, key] += 1
-            groups[kind, seen[kind, key]].append((call, key))
-    return [tuple(group) for group in groups.values()]
-
-
-def effects_together(batch):
-    """The effects that one run shows beyond doubt, because it names the call as their origin.
-
-    A refused batch is tried again without the calls that the refusal names.
-    """
-    done = checked(*batch)
-    if done.returncode != 0:
-        words = set(re.findall(r"[\w.-]*\w", done.stderr))
-        rest = tuple(one for one in batch if not {one[1], parts(one[0])[2]} & words)
-        return effects_together(rest) if 0 < len(rest) < len(batch) else {}
-    effects = {}
-    for call, key in batch:
-        (_, way, name, _), (result, origin) = parts(call), shown(done, key)
-        if "chronik.toml:" in origin if way == "file" else name in origin.split():
-            effects[call, key] = result
-    return effects
-
-
 def broken_settings(recorded):
-    """Starting the server is dear, so in the gates a call that passes in a batch is done."""
-    lines = {line: re.fullmatch(r"(.*) -> (\S+) = (.*)", line).groups() for line in recorded}
-    together = {}
-    tried_together = sized(batches(v[:2] for v in lines.values()), full=[])
-    for effects in in_parallel(effects_together, tried_together).values():
-        together |= effects
-
     def change(line):
-        call, key, expected = lines[line]
-        result = expected if together.get((call, key)) == expected else effect(call, key)
+        call, key, expected = re.fullmatch(r"(.*) -> (\S+) = (.*)", line).groups()
+        result = effect(call, key)
         return result != expected and f"{line}, but now: {result or 'refused'}"
 
     return set(filter(None, in_parallel(change, recorded).values()))
@@ -304,14 +236,13 @@ def refusal(name, *words, of):
 
 
 def takes_flag(name, command, flag=None):
-    """Whether a command exists and knows a flag. Nothing is started."""
+    """Whether a command exists and knows a flag. Every call is a wrong one: nothing is started."""
     if name == "kafka-codegen":
         # It takes an unknown flag for a folder; all it can be asked for is its usage.
         return flag in run(program(name)).stderr.replace("[", " ").split()
     if refusal(name, "nonesuch", of=command) in wrong_call(name, command).stderr:
         return False
-    # The help is made from the parser's table, but may leave old spellings out.
-    if flag is None or flag in sized(flags_in_help(name, command), full=[]):
+    if flag is None:
         return True
     done = wrong_call(name, command, flag)
     # One that prints help or a version does so whatever follows it.
@@ -321,7 +252,6 @@ def takes_flag(name, command, flag=None):
     return unknown not in done.stderr and f"{flag} is for " not in done.stderr
 
 
-@functools.cache
 def flags_in_help(name, command):
     """Every spelling, long or short, of the options that a command's help lists."""
     text = run(program(name), command, "--help").stdout

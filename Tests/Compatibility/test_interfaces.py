@@ -81,12 +81,6 @@ def test_a_setting_that_is_gone_or_changed_is_noticed(line):
     assert len(command_lines.broken_settings({line})) == 1
 
 
-def test_a_setting_that_is_ignored_cannot_hide_behind_another_of_its_batch():
-    other = "standalone variable CHRONIK_NODE_ID=2 -> num.partitions = 1"
-    ignored = "standalone variable IGNORED=2 -> node.id = 2"
-    assert command_lines.broken_settings({other, ignored}) == {f"{ignored}, but now: 1"}
-
-
 @pytest.mark.parametrize(
     "line",
     [
